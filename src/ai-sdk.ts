@@ -1,4 +1,8 @@
 /** `quorate/ai-sdk`: connects the AI SDK to a mesh. Needs the package `ai`, version 7. */
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
+export { chatStreams } from './integrations/ai-sdk/chat-streams.ts';
+export type { ChatStreams, ChatStreamsOptions } from './integrations/ai-sdk/chats.ts';
 export { meshTools } from './integrations/ai-sdk/mesh-tools.ts';
+export { shared } from './integrations/ai-sdk/shared.ts';
+export type { SharedOptions } from './integrations/ai-sdk/shared-options.ts';

@@ -1,0 +1,41 @@
+/** Reads the errors of providers by their fields, which `APICallError`, the gateway's errors and error parts share. */
+
+interface ProviderError {
+  readonly statusCode?: unknown;
+  readonly isRetryable?: unknown;
+  readonly responseHeaders?: Readonly<Record<string, string>>;
+  readonly cause?: ProviderError;
+}
+
+/** The pause after a 429 that names no time. */
+const usualPauseMs = 1_000;
+
+const fieldsOf = (error: unknown): ProviderError => Object(error);
+
+export function statusOf(error: unknown): number | undefined {
+  const { statusCode, cause } = fieldsOf(error);
+  return [statusCode, cause?.statusCode].find((code) => typeof code === 'number');
+}
+
+/** Reports whether the provider is at fault. Before it has answered, an unknown error is a mistake of the caller. */
+export function isProviderFault(error: unknown, hasAnswered: boolean): boolean {
+  const status = statusOf(error);
+  if (status === undefined) return hasAnswered || fieldsOf(error).isRetryable === true;
+  return status === 408 || status < 400 || status >= 500;
+}
+
+/** Returns how long the provider wants no calls, in milliseconds. */
+export function pauseMsOf(error: unknown, now: number): number {
+  const status = statusOf(error);
+  if (status !== 429 && status !== 503) return 0;
+  const { responseHeaders, cause } = fieldsOf(error);
+  const given = Object.entries(responseHeaders ?? cause?.responseHeaders ?? {});
+  const headers = new Map(given.map(([name, value]) => [name.toLowerCase(), String(value).trim()]));
+  const numberIn = (name: string): number => Number(/^\d+(\.\d+)?$/.exec(headers.get(name) ?? '')?.[0]);
+  // Date.parse takes even '-5' for a date.
+  const dateIn = (name: string): number => Date.parse(/^[a-z]{3}.*\d:\d\d.*/i.exec(headers.get(name) ?? '')?.[0] ?? '');
+  // The provider's clock may differ from ours.
+  const untilDate = dateIn('retry-after') - (dateIn('date') || now);
+  const told = [numberIn('retry-after-ms'), numberIn('retry-after') * 1_000, untilDate].find((ms) => !Number.isNaN(ms));
+  return Math.max(0, told ?? (status === 429 ? usualPauseMs : 0));
+}

@@ -1,0 +1,236 @@
+import {
+  AbstractChat,
+  DefaultChatTransport,
+  streamText,
+  toUIMessageStream,
+  type UIMessage,
+  type UIMessageChunk,
+} from 'ai';
+import { MockLanguageModelV4 } from 'ai/test';
+import { describe, expect, it } from 'vitest';
+import { chatStreams } from '../../../src/ai-sdk.ts';
+import type { Mesh } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+
+type Sim = Awaited<ReturnType<typeof simulateMesh>>;
+
+/** The class under `useChat`, with plain state in the place of React's. */
+class Page extends AbstractChat<UIMessage> {
+  constructor(route: (method: string) => Promise<Response>, messages: UIMessage[] = []) {
+    const fetch = async (_url: unknown, { method = 'GET', signal }: RequestInit = {}) => {
+      const response = await route(method);
+      return new Response(response.body?.pipeThrough(new TransformStream(), signal ? { signal } : {}), response);
+    };
+    super({
+      id: 'chat/1',
+      transport: new DefaultChatTransport({ fetch }),
+      state: {
+        status: 'ready',
+        error: undefined,
+        messages,
+        pushMessage: (message) => void messages.push(structuredClone(message)),
+        popMessage: () => void messages.pop(),
+        replaceMessage: (at, message) => void messages.splice(at, 1, structuredClone(message)),
+        snapshot: (thing) => structuredClone(thing),
+      },
+    });
+  }
+
+  get text(): string {
+    const parts = this.messages.filter(({ role }) => role === 'assistant').flatMap(({ parts }) => parts);
+    return parts.map((part) => (part.type === 'text' ? part.text : '')).join('');
+  }
+}
+
+const usage = {
+  inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
+  outputTokens: { total: 1, text: 1, reasoning: 0 },
+};
+/** Says one letter a second. */
+function spelled(sim: Sim, text: string) {
+  async function* parts() {
+    yield { type: 'text-start', id: 't' };
+    for (const delta of text) {
+      await sim.advance(1_000);
+      yield { type: 'text-delta', id: 't', delta };
+    }
+    yield { type: 'text-end', id: 't' };
+    yield { type: 'finish', finishReason: { unified: 'stop', raw: 'stop' }, usage };
+  }
+  const model = new MockLanguageModelV4({ doStream: async () => ({ stream: ReadableStream.from(parts()) as never }) });
+  return toUIMessageStream({ stream: streamText({ model, prompt: 'Go' }).stream });
+}
+
+/** An answer of several steps, or without steps. */
+function stepped(sim: Sim, steps: string[], hasSteps = true) {
+  async function* chunks(): AsyncGenerator<UIMessageChunk> {
+    yield { type: 'start' };
+    yield { type: 'data-note', data: 1 };
+    for (const text of steps) {
+      if (hasSteps) yield { type: 'start-step' };
+      yield { type: 'text-start', id: 't' };
+      for (const delta of text) {
+        await sim.advance(1_000);
+        yield { type: 'text-delta', id: 't', delta };
+      }
+      yield { type: 'text-end', id: 't' };
+      if (hasSteps) yield { type: 'finish-step' };
+    }
+    yield { type: 'finish' };
+  }
+  return ReadableStream.from(chunks()) as ReadableStream<UIMessageChunk>;
+}
+
+const until = async (sim: Sim, holds: () => boolean) => {
+  for (let round = 0; !holds(); round++) {
+    expect(round).toBeLessThan(1_000);
+    await sim.advance(100);
+  }
+};
+const reloaded = (mesh: Mesh, options?: { ended: boolean }) =>
+  new Page(() => chatStreams(mesh).resume('chat/1', options));
+
+describe('chatStreams', () => {
+  it('goes on after a reload on another node, and has nothing to resume before and after', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 1 });
+    const [a, b] = sim.nodes;
+    expect((await chatStreams(b).resume('chat/1')).status).toBe(204);
+    for (const text of ['abcdef', 'uvwxyz']) {
+      const first = new Page(() => chatStreams(a).respond('chat/1', spelled(sim, text)));
+      void first.sendMessage({ text: 'Go' });
+      await until(sim, () => first.text.length === 2);
+      await first.stop();
+      expect((await chatStreams(b).resume('chat')).status).toBe(204);
+      const second = reloaded(b);
+      await second.resumeStream();
+      expect([first.text, second.text, second.status]).toEqual([text.slice(0, 2), text, 'ready']);
+      expect((await chatStreams(b).resume('chat/1')).status).toBe(204);
+    }
+    const late = reloaded(b, { ended: true });
+    await late.resumeStream();
+    expect(late.text).toBe('uvwxyz');
+  });
+
+  it('ends with an error when the writer dies, also for a page that comes later', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 2 });
+    const [, b, , d] = sim.nodes;
+    await chatStreams(d)
+      .respond('chat/1', spelled(sim, 'abcdef'))
+      .then(({ body }) => body?.cancel());
+    const page = reloaded(b);
+    const reading = page.resumeStream();
+    await until(sim, () => page.text === 'ab');
+    sim.crash(d);
+    await reading;
+    const late = reloaded(b);
+    await late.resumeStream();
+    for (const { text, status, error } of [page, late]) {
+      expect([text, status, error?.message]).toEqual(['ab', 'error', expect.stringContaining('incomplete')]);
+    }
+  });
+
+  it.each<[string, () => UIMessageChunk, string]>([
+    ['is aborted', () => ({ type: 'abort' }), 'incomplete'],
+    ['has an error', () => ({ type: 'error', errorText: 'Too busy.' }), 'Too busy.'],
+    ['throws', () => JSON.parse('secret'), 'The answer is incomplete. Please ask again.'],
+  ])('ends with an error when the source %s', async (_, last, message) => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    function* chunks() {
+      yield { type: 'start' };
+      yield last();
+    }
+    const page = new Page(() => chatStreams(sim.nodes[0]).respond('chat/1', ReadableStream.from(chunks()) as never));
+    await page.sendMessage({ text: 'Go' });
+    expect([page.status, page.error?.message]).toEqual(['error', expect.stringContaining(message)]);
+  });
+
+  /** Node 3 begins the answer, and node 2 can take it over. Node 0 serves the page. */
+  async function inRun(sim: Sim, first: () => ReadableStream<UIMessageChunk>, second: typeof first) {
+    const [a, , c, d] = sim.nodes as [Mesh, Mesh, Mesh, Mesh];
+    d.workflows.define('answer', (flow) => chatStreams(d).write(flow, first()));
+    const workflow = { start: (input: null, options: { id: string }) => a.workflows.start('answer', input, options) };
+    const page = new Page(() => chatStreams(a).start('chat/1', workflow, null));
+    const sent = page.sendMessage({ text: 'Go' });
+    await until(sim, () => page.text.length === 4);
+    c.workflows.define('answer', (flow) => chatStreams(c).write(flow, second()));
+    return { page, sent, writer: d };
+  }
+
+  it.each([
+    ['another text', ['abcdef'], ['uvwxyz'], true],
+    ['the same first step', ['ab', 'cdefg'], ['ab', 'xyz'], true],
+    ['no steps', ['abcdef'], ['uvwxyz'], false],
+  ])('doubles nothing when a run is taken over, with %s', async (_, before, after, hasSteps) => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 3 });
+    const { page, sent, writer } = await inRun(
+      sim,
+      () => stepped(sim, before, hasSteps),
+      () => stepped(sim, after, hasSteps),
+    );
+    sim.crash(writer);
+    const other = reloaded(sim.nodes[1]);
+    await Promise.all([sent, other.resumeStream()]);
+    for (const { text, status, lastMessage } of [page, other]) {
+      expect([text, status]).toEqual([after.join(''), 'ready']);
+      expect(lastMessage?.parts.filter(({ type }) => type === 'data-note')).toHaveLength(1);
+    }
+  });
+
+  it.each([[['AB', 'xyz']], [['ab']]])('ends with an error when the new attempt has the steps %j', async (after) => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 4 });
+    const { page, sent, writer } = await inRun(
+      sim,
+      () => stepped(sim, ['ab', 'cdefg']),
+      () => stepped(sim, after),
+    );
+    sim.crash(writer);
+    await sent;
+    expect([page.status, page.error?.message]).toEqual(['error', expect.stringContaining('reload')]);
+  });
+
+  it('goes on when the writer was only cut off', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 5 });
+    const { page, sent, writer } = await inRun(
+      sim,
+      () => spelled(sim, 'a'.repeat(60)),
+      () => spelled(sim, 'z'.repeat(20)),
+    );
+    sim.partition([writer]);
+    await until(sim, () => page.text.startsWith('z'));
+    sim.heal();
+    await sent;
+    expect([page.text, page.status]).toEqual(['z'.repeat(20), 'ready']);
+  });
+
+  it('ends at once with an error when the run is cancelled', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 6 });
+    const { page, sent, writer } = await inRun(
+      sim,
+      () => spelled(sim, 'a'.repeat(60)),
+      () => spelled(sim, ''),
+    );
+    const began = sim.now;
+    for await (const { name } of writer.streams.list({ prefix: 'chats/' })) await writer.workflows.get(name).cancel();
+    await sent;
+    expect(page.status).toBe('error');
+    expect(sim.now - began).toBeLessThan(5_000);
+  });
+
+  it('ends with an error when no process defines the workflow', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const [mesh] = sim.nodes;
+    const workflow = { start: (input: null, options: { id: string }) => mesh.workflows.start('none', input, options) };
+    const page = new Page(() => chatStreams(mesh).start('chat/1', workflow, null));
+    await page.sendMessage({ text: 'Go' });
+    expect(page.status).toBe('error');
+  });
+
+  it('names wrong arguments', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const chats = chatStreams(sim.nodes[0]);
+    await expect(chats.resume(undefined as never)).rejects.toThrow(/chat must be a string/);
+    await expect(chats.respond('1', new Response() as never)).rejects.toThrow(/toUIMessageStream/);
+    const workflow = sim.nodes[0].workflows.define('plain', (flow) => chats.write(flow, new ReadableStream()));
+    await expect((await workflow.start()).result()).rejects.toThrow(/chats\.start/);
+  });
+});
