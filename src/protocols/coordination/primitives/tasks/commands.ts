@@ -160,6 +160,8 @@ export const taskCommands = v.variant('kind', [
     position,
     /** The task is a suspect that cannot begin here now. Other tasks go first. */
     aside: v.optional(v.literal(true)),
+    /** The node held the task for a worker outside the mesh, and has lost that worker. */
+    lost: v.optional(v.literal(true)),
   }),
   v.strictObject({ kind: v.literal('tasks.ask'), ...held, question: text, position }),
   v.strictObject({

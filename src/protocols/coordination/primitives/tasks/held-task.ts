@@ -199,8 +199,11 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     return this.#end();
   }
 
-  readonly giveBack = neverUnhandled(async (note?: Value): Promise<void> => {
-    const command = this.#command('giveBack', note === undefined ? {} : this.#noted(note));
+  readonly giveBack = neverUnhandled(async (note?: Value, options?: Parameters<Task['giveBack']>[1]): Promise<void> => {
+    const command = this.#command('giveBack', {
+      ...(note !== undefined && this.#noted(note)),
+      ...(options?.lost === true && this.#isFull && { lost: true }),
+    });
     this.#decision.resolve(() => command);
     await this.#end();
   });

@@ -7,6 +7,7 @@ import { fail, finish } from './dependencies.ts';
 import { ask, forgetQuestions, takeNote } from './questions.ts';
 import { refused } from './refusals.ts';
 import type { Changes, TaskStore } from './store.ts';
+import { lose } from './taking.ts';
 import type { Task } from './task.ts';
 import { regain, requeue } from './transitions.ts';
 import { nextWaiter } from './workers.ts';
@@ -32,7 +33,7 @@ export function applyAsHolder(store: TaskStore, command: HolderCommand, node: No
   else if (startOver(store, task)) return done();
   else if (command.kind === 'tasks.finish') finish(store, task, command.result);
   else if (command.kind === 'tasks.fail') failAttempt(store, task, command, node);
-  else giveBack(store, task, command, node);
+  else giveBack(store, task, command, holder);
   return done();
 }
 
@@ -87,9 +88,14 @@ function failAttempt(store: TaskStore, task: Task, command: CommandOf<'fail'>, n
 const lateTurn = ({ context }: TaskStore, task: Task): number =>
   task.group === undefined ? context.nextToken() : task.turn;
 
-function giveBack(store: TaskStore, task: Task, { note, position, aside }: CommandOf<'giveBack'>, node: NodeId): void {
+function giveBack(store: TaskStore, task: Task, command: CommandOf<'giveBack'>, holder: Holder): void {
+  const { note, position, aside, lost } = command;
   const { context } = store;
-  if (note !== undefined) takeNote(store, task, note, node, position);
+  if (note !== undefined) takeNote(store, task, note, holder.node, position);
+  if (lost) {
+    lose(store, task, holder);
+    return;
+  }
   if (aside) {
     requeue(store, task, { turn: lateTurn(store, task), notBefore: context.time + givenBackMs });
     return;

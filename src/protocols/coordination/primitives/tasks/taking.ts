@@ -106,7 +106,7 @@ export function loseProcesses(store: TaskStore, node: NodeId, epoch: number): vo
 }
 
 /** Takes a task from a holder whose process died or whose lease expired. */
-function lose(store: TaskStore, task: Task, { knows }: Holder, former?: Holder): void {
+export function lose(store: TaskStore, task: Task, { knows }: Holder, former?: Holder): void {
   if (startOver(store, task)) return;
   const losses = task.losses + Number(knows);
   if (losses < (task.maxLosses ?? usualMaxLosses)) requeue(store, task, { losses, former });

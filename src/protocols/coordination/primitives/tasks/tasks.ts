@@ -251,8 +251,13 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
    * retried when the limit allows it. Nor does an error which says that this mesh stops or has no quorum.
    */
   fail(error: unknown, options?: { readonly retry?: boolean }): Promise<void>;
-  /** Returns the task to the queue for another worker. This does not count as a failure. */
-  giveBack(note?: Value): Promise<void>;
+  /**
+   * Returns the task to the queue for another worker. This does not count as a failure.
+   *
+   * Pass `lost: true` if another process did the work, and has died or hangs. Once all validators are upgraded, that
+   * counts towards `maxLosses`, so that a task which kills its workers fails in the end.
+   */
+  giveBack(note?: Value, options?: { readonly lost?: boolean }): Promise<void>;
   /**
    * Asks a human a question, and waits for the answer (`tasks.answer`, or `quorate tasks answer`). Each call is a new
    * question, of at most 1,000 characters. `signal` ends the wait, but the question stays open until another one

@@ -92,6 +92,7 @@ const ofGroups = [
   make('renew', { ...held, note: value, position }),
   make('renew', { ...held, begun: fc.boolean() }),
   make('giveBack', { ...held, aside: full }),
+  make('giveBack', { ...held, lost: full }),
   make('fail', { ...held, error: fc.constant('why'), failure: value, retry: fc.boolean() }),
 ];
 
