@@ -13,6 +13,7 @@ import { call } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { infrastructure } from './operations/infrastructure.ts';
+import { leases } from './operations/leases.ts';
 import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
@@ -39,6 +40,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...tasks.map(scoped),
     ...locks,
     ...claims,
+    ...leases,
     ...[...atoms, barrier, ...proposals, ...auctions].map(scoped),
     ...workflows,
     ...schedules,
@@ -56,6 +58,7 @@ export const groups: Readonly<Record<string, string>> = {
   workflows: 'work that outlives its process',
   schedules: 'work that starts at certain times',
   streams: 'logs that any node reads from an offset',
+  leases: 'what HTTP clients hold',
   variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',
   limits: 'rate limits: share, demand, totals; resume',

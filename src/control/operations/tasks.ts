@@ -151,6 +151,8 @@ export const tasks: readonly Operation[] = [
       after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
       group: option('--group <name>', 'its tenant or model: groups take turns, and each has its limits', text),
       delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
+      attempts: option('--attempts <n>', 'maximum number of attempts, including the first (default 5)', wholeFrom(1)),
+      backoffMs: option('--backoff <ms>', 'the pause after the first failure; it doubles (default 1000)', wholeFrom(0)),
       replace: option('--replace', 'replace the task with this key; with --delay, this debounces', flag),
       timeoutMs,
     },
