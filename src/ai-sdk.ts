@@ -3,6 +3,9 @@
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
 export { chatStreams } from './integrations/ai-sdk/chat-streams.ts';
 export type { ChatStreams, ChatStreamsOptions } from './integrations/ai-sdk/chats.ts';
+export { type DurableOptions, durable } from './integrations/ai-sdk/durable.ts';
 export { meshTools } from './integrations/ai-sdk/mesh-tools.ts';
+export { type DurableCallsOptions, durableCalls } from './integrations/ai-sdk/model-steps.ts';
 export { shared } from './integrations/ai-sdk/shared.ts';
 export type { SharedOptions } from './integrations/ai-sdk/shared-options.ts';
+export { stepOf, type ToolStepOptions } from './integrations/ai-sdk/tool-steps.ts';

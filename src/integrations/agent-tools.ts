@@ -24,12 +24,13 @@ export interface CallableTool extends AgentTool {
 }
 
 /** Returns the tools of the agents that match `criteria` now. */
-export function agentTools(
-  mesh: Mesh,
-  criteria?: Criteria,
-  { timeoutMs }: MeshToolsOptions = {},
-): readonly CallableTool[] {
-  return mesh.registry.tools(criteria).map((tool) => ({
+export function agentTools(mesh: Mesh, criteria?: Criteria, options?: MeshToolsOptions): readonly CallableTool[] {
+  return mesh.registry.tools(criteria).map((tool) => callable(mesh, tool, options));
+}
+
+/** Makes a tool of its description, which a workflow may have stored. The agent need not be registered now. */
+export function callable(mesh: Mesh, tool: AgentTool, { timeoutMs }: MeshToolsOptions = {}): CallableTool {
+  return {
     ...tool,
     // Some providers refuse a schema of an object that lists no properties.
     inputSchema: { properties: {}, ...tool.inputSchema },
@@ -46,7 +47,7 @@ export function agentTools(
         throw readable(error);
       }
     },
-  }));
+  };
 }
 
 /** Frameworks show a model only the message of an error, so it must tell the causes too. */

@@ -1,7 +1,24 @@
 /** Agents of the mesh as tools of the AI SDK. */
 import { type JSONSchema7, jsonSchema, type Tool, tool } from 'ai';
-import type { Criteria, Mesh, StepContext } from '../../index.ts';
-import { agentTools, type MeshToolsOptions } from '../agent-tools.ts';
+import type { AgentTool, Criteria, Mesh } from '../../index.ts';
+import { agentTools, type CallableTool, callable, type MeshToolsOptions } from '../agent-tools.ts';
+import { stepOf } from './tool-steps.ts';
+
+/** What one call of `meshTools` has found. It goes with the tools under a symbol, which `{ ...tools }` copies. */
+export class Offer {
+  readonly described = new Map<Tool, AgentTool>();
+  /** Returns the tool of an agent, whether or not it is registered now. */
+  readonly toolOf: (described: AgentTool) => Tool;
+
+  constructor(toolOf: Offer['toolOf']) {
+    this.toolOf = toolOf;
+  }
+
+  static in(tools: object): Offer[] {
+    const found = Object.getOwnPropertySymbols(tools).map((key): unknown => Reflect.get(tools, key));
+    return found.filter((one) => one instanceof Offer);
+  }
+}
 
 /**
  * Returns the agents that match `criteria` now, by default all, as tools. Each method whose input is an object is one
@@ -15,17 +32,19 @@ export function meshTools(
   criteria?: Criteria,
   options?: MeshToolsOptions,
 ): Record<string, Tool<unknown, string>> {
-  return Object.fromEntries(
-    agentTools(mesh, criteria, options).map(({ name, description, inputSchema, call }) => [
-      name,
-      tool({
-        description,
-        inputSchema: jsonSchema(inputSchema as JSONSchema7),
-        execute(input, given): Promise<string> {
-          const { step } = given as { readonly step?: StepContext };
-          return call(input, { signal: given.abortSignal, idempotencyKey: step?.key });
-        },
-      }),
-    ]),
-  );
+  const offer = new Offer((described) => asTool(callable(mesh, described, options)));
+  const named = agentTools(mesh, criteria, options).map((found) => {
+    const { call: _call, ...described } = found;
+    const made = asTool(found);
+    offer.described.set(made, described);
+    return [found.name, made] as const;
+  });
+  return { ...Object.fromEntries(named), [Symbol('meshTools')]: offer };
 }
+
+const asTool = ({ description, inputSchema, call }: CallableTool): Tool<unknown, string> =>
+  tool({
+    description,
+    inputSchema: jsonSchema(inputSchema as JSONSchema7),
+    execute: (input, given) => call(input, { signal: given.abortSignal, idempotencyKey: stepOf(given)?.key }),
+  });

@@ -1,0 +1,86 @@
+/** Answers the SDK's question whether a tool may run, and asks a person through `flow.approve` where it would stop. */
+import { asSchema, type ToolApprovalConfiguration, type ToolApprovalStatus, type ToolSet } from 'ai';
+import { isQuorateError } from '../../index.ts';
+import type { Steps } from './steps.ts';
+import { pack } from './stored.ts';
+import type { Turns } from './tool-steps.ts';
+
+export type Policy = ToolApprovalConfiguration<ToolSet, unknown>;
+type Decide = Extract<Policy, (...given: never[]) => unknown>;
+type Asked = Parameters<Decide>[0];
+type Status = Exclude<ToolApprovalStatus, string | undefined>;
+
+export interface ApprovalParts {
+  readonly steps: Steps;
+  readonly turns: Turns;
+  readonly policy: Policy | undefined;
+  readonly timeoutMs: number | undefined;
+  /** The `execute` of each tool that runs in steps. */
+  readonly inSteps: WeakSet<object>;
+}
+
+export function approvals({ steps, turns, policy, timeoutMs, inSteps }: ApprovalParts): Decide {
+  return async (asked) => {
+    const { toolCall, tools, messages } = asked;
+    const execute = toolCall.providerExecuted === true ? undefined : tools?.[toolCall.toolName]?.execute;
+    const context = await contextOf(asked);
+    const rule = ruleOf(policy, asked, context);
+    // A function may read a clock or a database, so its answer is stored.
+    const given = typeof rule === 'function' ? await steps.run(`policy ${toolCall.toolName}`, rule) : rule;
+    let status = (typeof given === 'object' ? given : { type: given ?? 'not-applicable' }) as Status;
+    // A tool that the client or the provider runs ends the loop, and is approved there.
+    if (execute === undefined) return status;
+    if (status.type === 'user-approval') status = await askPerson(steps, asked, status.reason, timeoutMs);
+    if (inSteps.has(execute)) turns.expect(messages, toolCall.toolCallId, status.type !== 'denied');
+    return status;
+  };
+}
+
+const own = <T>(record: Readonly<Record<string, T>> | undefined, key: string): T | undefined =>
+  record !== undefined && Object.hasOwn(record, key) ? record[key] : undefined;
+
+async function contextOf({ toolCall: { toolName }, tools, toolsContext }: Asked): Promise<unknown> {
+  const given = own(toolsContext as Readonly<Record<string, unknown>>, toolName);
+  const schema = tools?.[toolName]?.contextSchema;
+  const checked = schema && (await asSchema(schema).validate?.(given));
+  if (checked === undefined) return given;
+  if (checked.success) return checked.value;
+  throw checked.error;
+}
+
+/** Returns the rule that the SDK would follow: that of the call, or else that of the tool. */
+function ruleOf(
+  policy: Policy | undefined,
+  asked: Asked,
+  context: unknown,
+): ToolApprovalStatus | (() => ToolApprovalStatus | PromiseLike<ToolApprovalStatus>) {
+  if (typeof policy === 'function') return () => policy(asked);
+  const { toolCall, tools, messages, runtimeContext } = asked;
+  const { toolName, toolCallId, input } = toolCall;
+  const rule = own(policy, toolName);
+  if (typeof rule === 'function') {
+    return () => rule(input as never, { toolCallId, messages, toolContext: context as never, runtimeContext });
+  }
+  if (rule !== undefined && rule !== null) return rule;
+  const needs = tools?.[toolName]?.needsApproval;
+  if (typeof needs !== 'function') return needs === true ? 'user-approval' : undefined;
+  return async () => ((await needs(input as never, { toolCallId, messages, context })) ? 'user-approval' : undefined);
+}
+
+async function askPerson(
+  { flow }: Steps,
+  { toolCall: { toolName: tool, input } }: Asked,
+  reason: string | undefined,
+  timeoutMs: number | undefined,
+): Promise<Status> {
+  const withReason = (note: unknown): { reason?: string } => (typeof note === 'string' ? { reason: note } : {});
+  try {
+    const question = { tool, input: pack(input), ...withReason(reason) };
+    const { note } = await flow.approve(tool, question, timeoutMs === undefined ? {} : { timeoutMs });
+    return { type: 'approved', ...withReason(note) };
+  } catch (error) {
+    if (isQuorateError(error, 'NOT_PERMITTED')) return { type: 'denied', ...withReason(error.data['note']) };
+    if (isQuorateError(error, 'TIMED_OUT')) return { type: 'denied', reason: 'Nobody approved the call in time.' };
+    throw error;
+  }
+}

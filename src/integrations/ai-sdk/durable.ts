@@ -1,0 +1,151 @@
+/** Turns the settings of a tool loop into ones whose calls are steps of a workflow. */
+import {
+  createDownload,
+  customProvider,
+  type Experimental_DownloadFunction as Download,
+  type LanguageModel,
+  type PrepareStepFunction,
+  type Tool,
+  type ToolCallRepairFunction,
+  ToolLoopAgent,
+  type ToolSet,
+  wrapLanguageModel,
+} from 'ai';
+import { type Flow, QuorateError } from '../../index.ts';
+import { approvals, type Policy } from './approvals.ts';
+import { Offer } from './mesh-tools.ts';
+import { modelSteps } from './model-steps.ts';
+import { Steps } from './steps.ts';
+import { type ToolStepOptions, Turns, toolSteps } from './tool-steps.ts';
+
+export interface DurableOptions {
+  /**
+   * By the name of a tool: the options of its steps, such as `retries` and `undo`. With `false` the tool is not a step
+   * but code of the workflow, so it may use `flow`, and runs again on each replay.
+   */
+  readonly tools?: Readonly<Record<string, ToolStepOptions | false>>;
+  /** Denies a tool call that nobody has approved within this time. Default: waits without end. */
+  readonly approvalTimeoutMs?: number;
+}
+
+/** The settings that `durable` reads or replaces. */
+interface Settings {
+  readonly model: LanguageModel;
+  readonly maxRetries?: number;
+  readonly tools?: ToolSet;
+  readonly toolApproval?: Policy;
+  readonly prepareStep?: PrepareStepFunction<ToolSet>;
+  readonly prepareCall?: (settings: Settings) => Promise<Settings | undefined>;
+  readonly repairToolCall?: ToolCallRepairFunction<ToolSet>;
+  readonly experimental_repairToolCall?: ToolCallRepairFunction<ToolSet>;
+  readonly experimental_download?: Download;
+}
+
+/**
+ * Takes the settings of `generateText` or `streamText`, or a `ToolLoopAgent` or its settings, and returns a copy in which
+ * each model call and each tool call is a step of `flow`. A tool that needs approval waits in `flow.approve`.
+ *
+ * @example
+ * mesh.workflows.define('agent', async (flow, prompt: string) =>
+ *   (await generateText(durable(flow, { model, prompt, tools, stopWhen: isStepCount(20) }))).text);
+ */
+export function durable<Given extends { readonly model: LanguageModel } | { readonly version: 'agent-v1' }>(
+  flow: Flow,
+  given: Given,
+  options: DurableOptions = {},
+): Given {
+  const steps = new Steps(flow);
+  const isAgent = given instanceof ToolLoopAgent;
+  const settings = (isAgent ? given.settings : given) as Settings;
+  if (settings?.model === undefined) {
+    const text = 'durable needs a ToolLoopAgent, or settings with a model, as in durable(flow, { model, prompt }).';
+    throw new QuorateError('INVALID_ARGUMENT', text, { name: 'settings' });
+  }
+  const { prepareCall } = settings;
+  // `prepareCall` may replace the model and the tools, so it goes first.
+  const made: Settings =
+    prepareCall === undefined
+      ? inSteps(steps, settings, options)
+      : { ...settings, prepareCall: async (call) => inSteps(steps, (await prepareCall(call)) ?? call, options) };
+  return (isAgent ? new ToolLoopAgent(made as never) : made) as Given;
+}
+
+/** Looks up a model that is given by its id, as the SDK does. */
+const resolved = (model: LanguageModel): ReturnType<typeof wrapLanguageModel> =>
+  customProvider({ languageModels: { model } }).languageModel('model');
+
+function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Settings {
+  const { maxRetries, prepareStep, toolApproval: policy } = settings;
+  const middleware = modelSteps(steps, { maxRetries });
+  const model = resolved(settings.model);
+  const [turns, executes] = [new Turns(), new WeakSet<object>()];
+  const asSteps = (name: string, tool: Tool): Tool => {
+    const ofTool = options.tools !== undefined && Object.hasOwn(options.tools, name) ? options.tools[name] : undefined;
+    if (tool.execute === undefined || ofTool === false) return tool;
+    const made = toolSteps(steps, turns, name, tool, ofTool);
+    executes.add(made.execute as object);
+    return made;
+  };
+  const given = (settings.tools ?? {}) as Record<string, Tool>;
+  const tools = Object.fromEntries(Object.entries(given).map(([name, tool]) => [name, asSteps(name, tool)]));
+  const repair = settings.repairToolCall ?? settings.experimental_repairToolCall;
+  let pinned: Promise<void> | undefined;
+  return {
+    ...settings,
+    model: wrapLanguageModel({ model, middleware }),
+    maxRetries: 0,
+    ...(settings.tools && { tools }),
+    toolApproval: approvals({ steps, turns, policy, timeoutMs: options.approvalTimeoutMs, inSteps: executes }),
+    async prepareStep(step) {
+      pinned ??= pinMeshTools(steps, given, tools, asSteps);
+      await pinned;
+      const prepared = await prepareStep?.({ ...step, model });
+      if (prepared?.model === undefined) return prepared;
+      return { ...prepared, model: wrapLanguageModel({ model: resolved(prepared.model), middleware }) };
+    },
+    ...(repair && { repairToolCall: (call) => steps.run(`repair ${call.toolCall.toolName}`, () => repair(call)) }),
+    experimental_download: downloadSteps(steps, settings.experimental_download ?? downloadUnsupported),
+  };
+}
+
+/**
+ * Puts into `tools` the agents that were offered when the loop first began. The process that takes a run over may know
+ * other agents, or none yet.
+ */
+async function pinMeshTools(
+  steps: Steps,
+  given: Readonly<Record<string, Tool>>,
+  tools: Record<string, Tool>,
+  asSteps: (name: string, tool: Tool) => Tool,
+): Promise<void> {
+  for (const { described, toolOf } of Offer.in(given)) {
+    const now = Object.entries(given).flatMap(([key, tool]) => {
+      const agent = described.get(tool);
+      return agent === undefined ? [] : [{ key, agent }];
+    });
+    const first = await steps.run('mesh tools', () => now);
+    for (const { key } of now) delete tools[key];
+    for (const { key, agent } of first) tools[key] ??= asSteps(key, toolOf(agent));
+  }
+}
+
+const downloadUnsupported: Download = (files) =>
+  Promise.all(
+    files.map(({ url, isUrlSupportedByModel }) => (isUrlSupportedByModel ? null : createDownload()({ url }))),
+  );
+
+/** The SDK fetches the files of a conversation before each model call. A replay must not: the link may have expired. */
+function downloadSteps(steps: Steps, download: Download): Download {
+  type File = Awaited<ReturnType<Download>>[number];
+  const fetched = new Map<string, Promise<File>>();
+  return (files) =>
+    Promise.all(
+      files.map((file) => {
+        if (file.isUrlSupportedByModel && download === downloadUnsupported) return null;
+        const key = `${file.isUrlSupportedByModel} ${file.url.href}`;
+        const one = fetched.get(key) ?? steps.run('download', async () => (await download([file]))[0] ?? null);
+        fetched.set(key, one);
+        return one;
+      }),
+    );
+}

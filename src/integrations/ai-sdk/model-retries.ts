@@ -1,0 +1,50 @@
+/**
+ * Retries of a model call, by the rules of the SDK. Each attempt is a step and each pause a `flow.sleep`, because a
+ * replay would sit through the SDK's own timers again.
+ */
+import { RetryError } from 'ai';
+import { messageOf } from '../../base/errors.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
+import { type Flow, QuorateError } from '../../index.ts';
+
+const firstPauseMs = 2_000;
+
+export function checkedRetries(maxRetries = 2): number {
+  if (Number.isInteger(maxRetries) && maxRetries >= 0) return maxRetries;
+  const text = `maxRetries must be a whole number of at least 0, and is ${maxRetries}.`;
+  throw new QuorateError('INVALID_ARGUMENT', text, { name: 'maxRetries' });
+}
+
+/** The error of a stream may be any object that the provider has sent. */
+export function isRetryable(error: unknown): boolean {
+  const [said, status] = [fieldOf(error, 'isRetryable'), fieldOf(error, 'statusCode')];
+  if (typeof said === 'boolean') return said;
+  if (typeof status === 'number') return status >= 500 || [408, 409, 429].includes(status);
+  return !(error instanceof Error) && /overloaded/i.test(String(fieldOf(error, 'message')));
+}
+
+/** Returns the pause that the provider has asked for, if any. */
+function askedMs(error: unknown, now: number): number | undefined {
+  const headers = fieldOf(error, 'responseHeaders') ?? fieldOf(fieldOf(error, 'cause'), 'responseHeaders') ?? {};
+  const named = new Map(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]));
+  const after = named.get('retry-after') ?? '';
+  const readings = [Number.parseFloat(named.get('retry-after-ms') ?? ''), Number.parseFloat(after) * 1_000];
+  return [...readings, Date.parse(after) - now].find((ms) => ms >= 0 && ms <= 86_400_000);
+}
+
+export async function withRetries<T>(flow: Flow, maxRetries: number, attempt: () => Promise<T>): Promise<T> {
+  for (const errors: unknown[] = []; ; ) {
+    try {
+      return await attempt();
+    } catch (error) {
+      errors.push(error);
+      if (maxRetries === 0 || !isRetryable(error)) throw error;
+      if (errors.length > maxRetries) {
+        // The SDK does not retry this error, so its retries never multiply ours.
+        const message = `The model call failed ${errors.length} times, at last with: ${messageOf(error)}`;
+        throw new RetryError({ message, reason: 'maxRetriesExceeded', errors });
+      }
+      await flow.sleep(askedMs(error, flow.now) ?? Math.min(firstPauseMs * 2 ** (errors.length - 1), 60_000));
+    }
+  }
+}

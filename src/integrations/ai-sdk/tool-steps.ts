@@ -1,0 +1,113 @@
+/** Makes each call of a tool a step. */
+import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
+import { isError } from '../../base/thrown-fields.ts';
+import type { StepContext, StepOptions } from '../../index.ts';
+import { Live, type Steps, signalOf } from './steps.ts';
+import { storable } from './stored.ts';
+
+/** The options of the steps of one tool. */
+export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input'>;
+
+type CallOptions = ToolExecutionOptions<unknown>;
+
+/**
+ * Returns the step in which a tool runs, given the second argument of its `execute`. Undefined outside of `durable`.
+ *
+ * @example
+ * execute: (order, options) => charge(order, { idempotencyKey: stepOf(options)?.key })
+ */
+export const stepOf = (options: { readonly toolCallId: string }): StepContext | undefined =>
+  (options as { readonly step?: StepContext }).step;
+
+interface Turn {
+  readonly before: Promise<void>;
+  readonly pass: (when?: Promise<void>) => void;
+}
+
+/**
+ * Lets the tool calls of one response begin their steps in the model's order, however long the callbacks take that the
+ * SDK awaits before each. The SDK makes a new array of messages for each response.
+ */
+export class Turns {
+  readonly #responses = new WeakMap<ModelMessage[], { last: Promise<void>; readonly turns: Map<string, Turn> }>();
+
+  /** Must be called in the model's order. */
+  expect(messages: ModelMessage[], toolCallId: string, willRun: boolean): void {
+    const response = this.#responses.get(messages) ?? { last: Promise.resolve(), turns: new Map<string, Turn>() };
+    this.#responses.set(messages, response);
+    let turn = response.turns.get(toolCallId);
+    if (turn === undefined) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      turn = { before: response.last, pass: resolve };
+      response.turns.set(toolCallId, turn);
+      response.last = promise;
+    }
+    if (!willRun) turn.pass(turn.before);
+  }
+
+  async take<T>({ messages, toolCallId }: CallOptions, begin: () => Promise<T>): Promise<T> {
+    const turn = this.#responses.get(messages)?.turns.get(toolCallId);
+    await turn?.before;
+    turn?.pass();
+    return begin();
+  }
+}
+
+/** A failed step keeps only errors, and cuts long messages. Such a failure is stored as a result, so a model reads it whole. */
+type Outcome = { readonly output: unknown } | { readonly thrown: unknown; readonly text?: string };
+
+const isIterable = (value: unknown): value is AsyncIterable<unknown> =>
+  typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
+
+export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, options: ToolStepOptions = {}): Tool {
+  const { undo, retries = 0 } = options;
+
+  async function attempt(
+    input: unknown,
+    given: CallOptions,
+    step: StepContext,
+    live?: Live<unknown>,
+  ): Promise<Outcome> {
+    try {
+      const inStep = { ...given, abortSignal: signalOf(step, given.abortSignal), step };
+      let output: unknown = await tool.execute?.(input, inStep);
+      if (isIterable(output)) {
+        const outputs = output;
+        output = undefined;
+        for await (output of outputs) live?.push(output);
+      }
+      return { output };
+    } catch (thrown) {
+      if (step.attempt <= retries || step.signal.aborted) throw thrown;
+      if (!isError(thrown)) return { thrown };
+      if (String(storable(thrown)) !== String(thrown)) return { thrown, text: String(thrown) };
+      throw thrown;
+    }
+  }
+
+  async function call(input: unknown, given: CallOptions, live?: Live<unknown>): Promise<unknown> {
+    const undoCall = (done: Outcome, step: StepContext): unknown =>
+      'output' in done && undo?.(done.output as never, step);
+    const terms = { ...options, input, ...(undo && { undo: undoCall }) } as StepOptions<Outcome>;
+    const outcome = await turns.take(given, () =>
+      steps.run(`tool ${name}`, (step) => attempt(input, given, step, live), terms),
+    );
+    if ('output' in outcome) return outcome.output;
+    const { thrown, text } = outcome;
+    throw text === undefined ? thrown : Object.defineProperty(thrown, 'toString', { value: () => text });
+  }
+
+  async function* callLive(input: unknown, given: CallOptions): AsyncGenerator<unknown> {
+    const live = new Live<unknown>();
+    const output = call(input, given, live);
+    yield* live.until(output);
+    yield await output;
+  }
+
+  // The SDK must know whether a tool has preliminary outputs before its step runs, if that runs at all.
+  const isGenerator = Object.prototype.toString.call(tool.execute) === '[object AsyncGeneratorFunction]';
+  return {
+    ...tool,
+    execute: isGenerator ? callLive : (input: unknown, given: CallOptions) => call(input, given),
+  } as Tool;
+}
