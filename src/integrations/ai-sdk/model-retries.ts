@@ -6,8 +6,12 @@ import { RetryError } from 'ai';
 import { messageOf } from '../../base/errors.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import { type Flow, QuorateError } from '../../index.ts';
+import { statusOf, toldPauseMs } from './provider-errors.ts';
 
 const firstPauseMs = 2_000;
+const longestBackoffMs = 60_000;
+/** A provider that asks for a longer pause is asked again after this one. */
+const longestPauseMs = 3_600_000;
 
 export function checkedRetries(maxRetries = 2): number {
   if (Number.isInteger(maxRetries) && maxRetries >= 0) return maxRetries;
@@ -17,19 +21,10 @@ export function checkedRetries(maxRetries = 2): number {
 
 /** The error of a stream may be any object that the provider has sent. */
 export function isRetryable(error: unknown): boolean {
-  const [said, status] = [fieldOf(error, 'isRetryable'), fieldOf(error, 'statusCode')];
+  const [said, status] = [fieldOf(error, 'isRetryable'), statusOf(error)];
   if (typeof said === 'boolean') return said;
-  if (typeof status === 'number') return status >= 500 || [408, 409, 429].includes(status);
+  if (status !== undefined) return status >= 500 || [408, 409, 429].includes(status);
   return !(error instanceof Error) && /overloaded/i.test(String(fieldOf(error, 'message')));
-}
-
-/** Returns the pause that the provider has asked for, if any. */
-function askedMs(error: unknown, now: number): number | undefined {
-  const headers = fieldOf(error, 'responseHeaders') ?? fieldOf(fieldOf(error, 'cause'), 'responseHeaders') ?? {};
-  const named = new Map(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]));
-  const after = named.get('retry-after') ?? '';
-  const readings = [Number.parseFloat(named.get('retry-after-ms') ?? ''), Number.parseFloat(after) * 1_000];
-  return [...readings, Date.parse(after) - now].find((ms) => ms >= 0 && ms <= 86_400_000);
 }
 
 export async function withRetries<T>(flow: Flow, maxRetries: number, attempt: () => Promise<T>): Promise<T> {
@@ -44,7 +39,8 @@ export async function withRetries<T>(flow: Flow, maxRetries: number, attempt: ()
         const message = `The model call failed ${errors.length} times, at last with: ${messageOf(error)}`;
         throw new RetryError({ message, reason: 'maxRetriesExceeded', errors });
       }
-      await flow.sleep(askedMs(error, flow.now) ?? Math.min(firstPauseMs * 2 ** (errors.length - 1), 60_000));
+      const backoffMs = Math.min(firstPauseMs * 2 ** (errors.length - 1), longestBackoffMs);
+      await flow.sleep(Math.min(toldPauseMs(error, flow.now) ?? backoffMs, longestPauseMs));
     }
   }
 }

@@ -28,6 +28,11 @@ export function isProviderFault(error: unknown, hasAnswered: boolean): boolean {
 export function pauseMsOf(error: unknown, now: number): number {
   const status = statusOf(error);
   if (status !== 429 && status !== 503) return 0;
+  return toldPauseMs(error, now) ?? (status === 429 ? usualPauseMs : 0);
+}
+
+/** Returns the time that the headers of an error name for the next attempt, in milliseconds from `now`. */
+export function toldPauseMs(error: unknown, now: number): number | undefined {
   const { responseHeaders, cause } = fieldsOf(error);
   const given = Object.entries(responseHeaders ?? cause?.responseHeaders ?? {});
   const headers = new Map(given.map(([name, value]) => [name.toLowerCase(), String(value).trim()]));
@@ -37,5 +42,5 @@ export function pauseMsOf(error: unknown, now: number): number {
   // The provider's clock may differ from ours.
   const untilDate = dateIn('retry-after') - (dateIn('date') || now);
   const told = [numberIn('retry-after-ms'), numberIn('retry-after') * 1_000, untilDate].find((ms) => !Number.isNaN(ms));
-  return Math.max(0, told ?? (status === 429 ? usualPauseMs : 0));
+  return told === undefined ? undefined : Math.max(0, told);
 }
