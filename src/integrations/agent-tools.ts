@@ -11,7 +11,10 @@ export interface MeshToolsOptions {
 
 export interface ToolCallOptions {
   readonly signal?: AbortSignal | undefined;
-  /** The key of the workflow step that makes the call. A repeat with the same key gets the first reply. */
+  /**
+   * The key of the workflow step that makes the call. A repeat with the same key gets the first reply, and a
+   * missing agent is awaited for ten seconds.
+   */
   readonly idempotencyKey?: string | undefined;
 }
 
@@ -35,19 +38,43 @@ export function callable(mesh: Mesh, tool: AgentTool, { timeoutMs }: MeshToolsOp
     // Some providers refuse a schema of an object that lists no properties.
     inputSchema: { properties: {}, ...tool.inputSchema },
     async call(input: unknown, { signal, idempotencyKey }: ToolCallOptions = {}): Promise<string> {
-      try {
-        const reply = await mesh.call(tool.agent, input, {
+      const send = (): Promise<unknown> =>
+        mesh.call(tool.agent, input, {
           ...(tool.method !== '' && { method: tool.method }),
           ...(signal !== undefined && { signal }),
           ...(idempotencyKey !== undefined && { idempotencyKey }),
           ...(timeoutMs !== undefined && { timeoutMs }),
         });
-        return plainValue(reply);
+      const sendAgain = async (error: unknown): Promise<unknown> => {
+        const isMissing = isQuorateError(error, 'REJECTED') && error.data['reason'] === 'no-such-agent';
+        if (!isMissing || idempotencyKey === undefined) throw error;
+        await arrivalOf(mesh, tool.agent, Math.min(timeoutMs ?? arrivalMs, arrivalMs), signal);
+        return send();
+      };
+      try {
+        return plainValue(await send().catch(sendAgain));
       } catch (error) {
         throw readable(error);
       }
     },
   };
+}
+
+/** How long a step waits for a missing agent. After a restart, a run may go on before its agents are registered. */
+const arrivalMs = 10_000;
+
+/** Resolves when the agent is registered, the time is over, or `signal` has aborted. */
+async function arrivalOf(mesh: Mesh, id: string, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(), ms);
+  const over = signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]);
+  try {
+    for await (const _event of mesh.registry.watch({ id }, { signal: over })) return;
+  } catch (error) {
+    if (!over.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 /** Frameworks show a model only the message of an error, so it must tell the causes too. */

@@ -11,6 +11,8 @@ import {
   type ToolSet,
   wrapLanguageModel,
 } from 'ai';
+import * as v from 'valibot';
+import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { approvals, type Policy } from './approvals.ts';
 import { Offer } from './mesh-tools.ts';
@@ -26,6 +28,23 @@ export interface DurableOptions {
   readonly tools?: Readonly<Record<string, ToolStepOptions | false>>;
   /** Denies a tool call that nobody has approved within this time. Default: waits without end. */
   readonly approvalTimeoutMs?: number;
+}
+
+const span = v.optional(wholeFrom(1, 10 * 365 * 86_400_000));
+const durableOptions = v.object({ tools: v.optional(v.record(v.string(), v.unknown())), approvalTimeoutMs: span });
+const toolOptions = v.object({
+  retries: v.optional(wholeFrom(0, 1_000_000)),
+  backoffMs: span,
+  timeoutMs: span,
+  undo: v.optional(functionOf()),
+});
+
+/** `flow.step` would find a wrong option too, but only the model would read its error. */
+function check(options: DurableOptions): void {
+  checkCall('durable', durableOptions, options);
+  for (const [name, ofTool] of Object.entries(options.tools ?? {})) {
+    if (ofTool !== false) checkCall(`The tool '${name}'`, toolOptions, ofTool);
+  }
 }
 
 /** The settings that `durable` reads or replaces. */
@@ -54,6 +73,7 @@ export function durable<Given extends { readonly model: LanguageModel } | { read
   given: Given,
   options: DurableOptions = {},
 ): Given {
+  check(options);
   const steps = new Steps(flow);
   const isAgent = given instanceof ToolLoopAgent;
   const settings = (isAgent ? given.settings : given) as Settings;

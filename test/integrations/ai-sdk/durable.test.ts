@@ -297,6 +297,26 @@ describe('a stream', () => {
     expect(names).toEqual(['model', 'sleep', 'model']);
   });
 
+  it('keeps the signatures of reasoning, the calls that the provider runs, and files', async () => {
+    const providerMetadata = { anthropic: { signature: 'abc' } };
+    const search = { toolCallId: 's', toolName: 'search', dynamic: true };
+    const parts: LanguageModelV4StreamPart[] = [
+      { type: 'reasoning-start', id: 'r' },
+      { type: 'reasoning-delta', id: 'r', delta: 'hm' },
+      { type: 'reasoning-delta', id: 'r', delta: '', providerMetadata },
+      { type: 'reasoning-end', id: 'r' },
+      { type: 'tool-call', ...search, input: '{}', providerExecuted: true, providerMetadata },
+      { type: 'tool-result', ...search, result: { found: 1 } },
+      { type: 'file', mediaType: 'image/png', data: { type: 'data', data: new Uint8Array(200_000).fill(7) } },
+      ...partsOf(says('a picture')).slice(1),
+    ];
+    const settings = { ...base, model: streaming(() => parts) };
+    const said = async (given: typeof settings) => JSON.stringify((await streamText(given).response).messages);
+    const { again } = await replayed((flow) => said(durable(flow, settings)));
+    expect(JSON.parse(again as string)).toEqual(JSON.parse(await said(settings)));
+    expect(again).toContain('"signature":"abc"');
+  });
+
   it('that breaks off does so again on a replay', async () => {
     const model = streaming(async function* () {
       yield* partsOf(says('half an answer')).slice(0, 3);
@@ -366,6 +386,43 @@ it('has middleware for the model alone, whose retries the SDK does not multiply,
   );
   expect(RetryError.isInstance(again)).toBe(true);
   expect(made).toBe(4);
+});
+
+it.each([
+  { isBack: true, told: 'sun' },
+  { isBack: false, told: 'no agent has this id' },
+])('waits for an agent that is missing, and tells the model: $told', async ({ isBack, told }) => {
+  const mesh = await newMesh();
+  const register = () => mesh.registry.register('ada', () => 'sun', { input: city });
+  const ada = await register();
+  const tools = meshTools(mesh, undefined, isBack ? {} : { timeoutMs: 300 });
+  await ada[Symbol.asyncDispose]();
+  const call = mesh.call.bind(mesh);
+  vi.spyOn(mesh, 'call').mockImplementationOnce((...given) =>
+    call(...given).finally(() => void (isBack && setImmediate(register))),
+  );
+  const model = echoing(calls(['ada', oslo]));
+  const { result } = await replayed((flow) => generated(durable(flow, { ...base, model, tools })), { mesh });
+  expect(result.text).toContain(told);
+});
+
+it('tells a model outside of a workflow why an agent has failed', async () => {
+  const mesh = await newMesh();
+  const error = new Error('fetch failed', { cause: new Error('the certificate has expired') });
+  await mesh.registry.register('ada', () => Promise.reject(error), { input: city, capabilities: ['weather'] });
+  await mesh.registry.register('bob', () => 'other', { input: city });
+  const tools = meshTools(mesh, { capabilities: 'weather' });
+  expect(Object.keys(tools)).toEqual(['ada']);
+  const { text } = await generateText({ ...base, model: echoing(calls(['ada', oslo])), tools });
+  expect(text).toMatch(/fetch failed.*certificate has expired/);
+});
+
+it('refuses wrong options at once', async () => {
+  const wrong = [{ retries: 3 }, { tools: { book: { retry: 3 } } }, { tools: { book: { retries: -1 } } }];
+  for (const options of wrong) {
+    const { result } = await replayed(async (flow) => durable(flow, { model: scripted(() => []) }, options as never));
+    expect(result).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('retr') });
+  }
 });
 
 it('refuses what is not a flow, and settings without a model', async () => {
