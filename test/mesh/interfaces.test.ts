@@ -20,8 +20,8 @@ function failToList(): void {
 it('a node on all interfaces keeps its addresses', async () => {
   // Sockets of tests listen on loopback only.
   const { listen } = Server.prototype;
-  const bind = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server) {
-    return listen.call(this, { host: '127.0.0.1', port: 0 });
+  const bind = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server, _where, onListening) {
+    return listen.call(this, { host: '127.0.0.1', port: 0 }, onListening);
   });
   onTestFinished(() => bind.mockRestore());
   const mesh = await node({ listen: ['/ip4/0.0.0.0/tcp/0'], discover: false });

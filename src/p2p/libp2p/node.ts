@@ -113,7 +113,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
         if (asError(cause).name !== 'UnsupportedListenAddressesError') throw modulesError(cause);
         throw listenError(settings.listen, guard.isPortInUse, cause);
       }
-      const cause = announced.length === 0 ? guard.listingError : undefined;
+      const cause = announced.length === 0 ? guard.whyUnlisted() : undefined;
       if (cause !== undefined) throw unknownAddresses(settings.listen, cause);
     },
     dial: (address, signal) => guard.connect(address, signal),

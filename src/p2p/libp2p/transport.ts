@@ -64,8 +64,7 @@ const farewellMs = 1_000;
 export class TransportGuard {
   /** Whether a listener failed because its port is taken. Libp2p passes on only the text of that error. */
   isPortInUse = false;
-  /** Why a listener has no addresses: the system has never listed the interfaces behind its wildcard address. */
-  listingError: Error | undefined;
+  #listingError: Error | undefined;
   readonly #hooks: TransportHooks;
   readonly #transports: { readonly transport: Transport; readonly upgrader: Upgrader }[] = [];
   readonly #listeners: Listener[] = [];
@@ -90,6 +89,13 @@ export class TransportGuard {
   /** The current listen addresses. For a wildcard address, they follow the addresses of the host. */
   get listeningOn(): Multiaddr[] {
     return this.#listeners.flatMap((listener) => listener.getAddrs());
+  }
+
+  /** Returns why a listener has no addresses: the system cannot list the interfaces behind its wildcard address. */
+  whyUnlisted(): Error | undefined {
+    this.#listingError = undefined;
+    for (const listener of this.#listeners) listener.getAddrs();
+    return this.#listingError;
   }
 
   /** Makes a new connection, secured and multiplexed, although there may be others with the peer. */
@@ -216,7 +222,7 @@ export class TransportGuard {
           listed = inner.getAddrs();
         } catch (error) {
           // Listing the interfaces needs a free file descriptor and, on Linux, netlink. Keep the last known addresses.
-          if (listed.length === 0) this.listingError = asError(error);
+          if (listed.length === 0) this.#listingError = asError(error);
         }
         return listed;
       },

@@ -28,9 +28,9 @@ function networkOf(options: Partial<Libp2pNetworkOptions> = {}): Libp2pNetwork {
 
 // The networks ask for all interfaces, but their sockets stay on loopback.
 beforeEach(() => {
-  const listen: (this: Server, options: ListenOptions) => Server = Server.prototype.listen;
-  vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server, options: ListenOptions) {
-    return listen.call(this, { ...options, host: '127.0.0.1' });
+  const listen: (this: Server, options: ListenOptions, onListening?: () => void) => Server = Server.prototype.listen;
+  vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server, options: ListenOptions, onListening) {
+    return listen.call(this, { ...options, host: '127.0.0.1' }, onListening);
   });
 });
 

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import { yamux } from '@libp2p/yamux';
 import { WebSockets } from '@multiformats/multiaddr-matcher';
+import { afterAll } from 'vitest';
 import { ConnectionLedger } from '../../../src/p2p/libp2p/connection.ts';
 import { webSocketTransport } from '../../../src/p2p/libp2p/stock-transports.ts';
 import { TransportGuard } from '../../../src/p2p/libp2p/transport.ts';
@@ -11,9 +12,11 @@ const suite = await complianceSuite(() => import('@libp2p/interface-compliance-t
 // This suite calls two more of chai's properties, as in `to.be.empty()`.
 const { Assertion }: Chai.ChaiStatic = createRequire(import.meta.url)('aegir');
 for (const name of ['empty', 'rejected']) {
-  const check = Object.getOwnPropertyDescriptor(Assertion.prototype, name)?.get as () => unknown;
+  const property = Object.getOwnPropertyDescriptor(Assertion.prototype, name) as PropertyDescriptor;
   Reflect.deleteProperty(Assertion.prototype, name);
-  Assertion.addMethod(name, check);
+  Assertion.addMethod(name, property.get as () => unknown);
+  // The other suites may run next in this worker.
+  afterAll(() => void Object.defineProperty(Assertion.prototype, name, property));
 }
 
 const guard = new TransportGuard({
