@@ -1,13 +1,16 @@
 /** Describes an agent of the mesh to A2A clients. */
 import { AgentCard } from '@a2a-js/sdk';
 import { RequestMalformedError } from '@a2a-js/sdk/errors';
-import type { AgentRecord } from '../../index.ts';
+import type { AgentRecord, Criteria } from '../../index.ts';
 
 export interface ServedAgent {
   readonly id: string;
   /** Undefined while the agent sleeps, or moves to another node. */
   readonly record: AgentRecord<unknown> | undefined;
 }
+
+/** `KIND@*` stands for any replica of a kind, and has no record of its own. */
+export const targetOf = (id: string): string | Criteria => (id.endsWith('@*') ? { kind: id.slice(0, -2) } : id);
 
 /** The described methods are the skills. An agent without any has its capabilities as skills, or else itself. */
 function skillsOf({ id, record }: ServedAgent): { id: string; name: string; description: string; tags: string[] }[] {
@@ -24,13 +27,18 @@ function skillsOf({ id, record }: ServedAgent): { id: string; name: string; desc
   });
 }
 
-/** Returns the method for the skill that a message names. Clients reach no method that the card leaves out. */
+/** Returns the method for the skill that a message names, or ''. Clients reach no method that the card leaves out. */
 export function methodOf(agent: ServedAgent, skill: unknown): string {
   const methods = Object.keys(agent.record?.methods ?? {});
-  if (skill === undefined) return methods.length === 1 && !agent.record?.inputSchema ? (methods[0] as string) : '';
+  if (skill === undefined) return '';
   const skills = skillsOf(agent).map(({ id }) => id);
   if (typeof skill === 'string' && skills.includes(skill)) return methods.includes(skill) ? skill : '';
   throw new RequestMalformedError(`metadata.skill must be one of: ${skills.join(', ')}.`);
+}
+
+export function onlyMethodOf(record: AgentRecord<unknown> | undefined): string {
+  const [method = '', other] = Object.keys(record?.methods ?? {});
+  return other === undefined && record?.inputSchema === undefined ? method : '';
 }
 
 export function cardOf(agent: ServedAgent, url: string, needsToken: boolean): AgentCard {

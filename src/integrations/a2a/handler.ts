@@ -6,7 +6,7 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Criteria, Mesh } from '../../index.ts';
 import { hasToken, readText } from '../web/requests.ts';
 import { answerCall, refusal } from './bindings.ts';
-import { cardOf, type ServedAgent } from './card.ts';
+import { cardOf, type ServedAgent, targetOf } from './card.ts';
 import { Jobs } from './jobs.ts';
 import { Listing } from './listing.ts';
 import { type A2aOptions, type Settings, settingsOf } from './options.ts';
@@ -110,7 +110,7 @@ class A2aServer {
   async #find(id: string): Promise<ServedAgent | undefined> {
     const { agents } = this.#settings;
     const { registry } = this.#mesh;
-    if (isIds(agents)) return agents.includes(id) ? { id, record: await registry.find(id) } : undefined;
+    if (isIds(agents)) return agents.includes(id) ? { id, record: await registry.find(targetOf(id)) } : undefined;
     const record = registry.lookup(id) && registry.query({ id, ...agents }).find((found) => found.id === id);
     return record && { id, record };
   }

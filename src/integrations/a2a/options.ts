@@ -1,6 +1,6 @@
 /** The options of `a2aHandler`. */
 import * as v from 'valibot';
-import { checkCall, custom, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { checkCall, custom, functionOf, text, wholeFrom } from '../../base/checks/arguments.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Criteria } from '../../index.ts';
 
@@ -14,13 +14,15 @@ export interface A2aOptions {
    * request, if its host is an IP address or `localhost`.
    */
   readonly url?: string | undefined;
+  /** The method for messages that name no skill. Default: the agent's only described method, if it has one. */
+  readonly method?: string | undefined;
   /** How often an agent is started for one message, if processes die. With 1, the task fails instead. Default 3. */
   readonly attempts?: number;
   /** How long a task is kept after its last event. Default: a day. */
   readonly keepMs?: number;
   /** How long `SendMessage` waits. It then returns the task, which goes on. Default: five minutes. */
   readonly waitMs?: number;
-  /** How many tasks this node works on at once. Default 256. */
+  /** How many tasks this node works on at once. Default 64, as many as one agent takes. */
   readonly concurrency?: number;
   /** How many requests and streams may be open. Default 1,024. */
   readonly maxRequests?: number;
@@ -56,10 +58,11 @@ const schema = v.object({
         : 'must be an address without a query, such as https://example.com/a2a',
     ),
   ),
+  method: v.optional(text(256)),
   attempts: v.optional(wholeFrom(1, 10), 3),
   keepMs: v.optional(wholeFrom(1_000, 365 * day), day),
   waitMs: v.optional(wholeFrom(1, day), 300_000),
-  concurrency: v.optional(wholeFrom(1, 10_000), 256),
+  concurrency: v.optional(wholeFrom(1, 10_000), 64),
   maxRequests: v.optional(wholeFrom(1, 1_000_000), 1_024),
   maxBodyBytes: v.optional(wholeFrom(1, 24 * 2 ** 20), 4 * 2 ** 20),
   deduplicate: v.optional(v.boolean('must be true or false'), true),
@@ -72,6 +75,7 @@ export function settingsOf(options: A2aOptions): Settings {
   const {
     agents = [],
     url,
+    method,
     onError = warn,
     ...others
   } = checkCall('a2aHandler', schema, { ...options, token: options?.token });
@@ -79,6 +83,7 @@ export function settingsOf(options: A2aOptions): Settings {
     ...others,
     agents: agents as Settings['agents'],
     onError,
+    method,
     url: url && new URL(url).href.replace(/\/+$/, ''),
   };
 }

@@ -35,6 +35,7 @@ export interface Service {
   readonly mesh: HasStreams;
   readonly jobs: Jobs;
   readonly listing: Listing;
+  readonly method: string | undefined;
   readonly attempts: number;
   readonly waitMs: number;
   readonly deduplicate: boolean;
@@ -142,7 +143,7 @@ export class AgentRequests implements A2ARequestHandler {
     const turn = task.turns.length;
     if (turn === 0 || task.isAsking) {
       const skill = sent.metadata?.skill ?? request.metadata?.skill;
-      const method = task.turns[0]?.method ?? methodOf(this.#agent, skill);
+      const method = task.turns[0]?.method ?? (methodOf(this.#agent, skill) || (this.#service.method ?? ''));
       await jobs.submit(log, {
         agent,
         attempts,

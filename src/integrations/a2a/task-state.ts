@@ -135,6 +135,7 @@ export class TaskFold {
       return this.exists && !this.hasEnded ? [this.#setStatus({ state: 'CANCELED' }, at)] : [];
     if (!this.allows(event.run)) return [];
     if (event.type === 'begin') return this.#begin(event.run, at);
+    if (this.runs === 0) return [];
     return event.outputs.flatMap((output) => {
       if (this.isSettled) return [];
       return output.type === 'status' ? this.#setStatus(output, at) : this.#addChunk(output, at);

@@ -1,8 +1,8 @@
 /** Calls an agent for one message of a task, and writes what it says to the task's log. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
-import { methodOf } from './card.ts';
+import { onlyMethodOf, targetOf } from './card.ts';
 import { inputOf, outputOf, partsOf } from './replies.ts';
 import type { TaskLog } from './task-log.ts';
 import type { MessageEvent, Output, Run } from './task-state.ts';
@@ -53,9 +53,8 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
   const deadline = performance.now() + patienceMs;
   for (let pauseMs = 50; !signal.aborted; pauseMs = Math.min(2 * pauseMs, 1_000)) {
     try {
-      const record = mesh.registry.lookup(agent);
-      // The agent may have been absent when the message came.
-      const method = event.method || methodOf({ id: agent, record }, undefined);
+      const record = mesh.registry.resolve(targetOf(agent));
+      const method = event.method || onlyMethodOf(record);
       const input = inputOf(event.message.parts, (method === '' ? record : record?.methods[method])?.inputSchema);
       for await (const item of mesh.stream(agent, input, {
         ...(method && { method }),
@@ -76,8 +75,16 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
   return signal.aborted ? outputs.drop() : outputs.end({ type: 'status', state: 'COMPLETED' });
 }
 
-const isLost = (error: unknown): boolean =>
-  isQuorateError(error, 'UNKNOWN_OUTCOME') && error.data.reason !== 'deadline';
+/** An agent that is stopped or moved often fails with the reason of its signal, or with an error that wraps it. */
+function isLost(error: unknown): boolean {
+  if (isQuorateError(error, 'UNKNOWN_OUTCOME')) return error.data.reason !== 'deadline';
+  if (!isQuorateError(error, 'HANDLER_FAILED')) return false;
+  const causes = [error.cause, (error.cause as Error | undefined)?.cause] as (Partial<QuorateError> | undefined)[];
+  return causes.some(
+    (cause) =>
+      cause?.code === 'UNKNOWN_OUTCOME' && cause.data?.agent === error.data.agent && cause.data?.reason !== 'deadline',
+  );
+}
 
 const isWrongMessage = (error: unknown): boolean =>
   isQuorateError(error, 'REJECTED') &&

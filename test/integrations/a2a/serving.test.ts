@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message } from '@a2a-js/sdk';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
@@ -170,6 +171,27 @@ describe('an agent', () => {
     expect(outcomeOf(await send('hi'))).toEqual(['REJECTED', expect.stringContaining('Name a skill')]);
     await expect(send('hi', 'wipe')).rejects.toThrow('must be one of');
     expect(agent.wipe).not.toHaveBeenCalled();
+  });
+
+  it('may be asleep, or any replica of a kind', async () => {
+    const { mesh, answer } = await served(() => 'unused', { agents: ['ada', 'chat/7', 'twin@*'], method: 'say' });
+    const agent = () => ({ say: (text: string) => `${text}!` });
+    mesh.agents.define('chat', agent, { idleMs: 1_000 });
+    mesh.agents.define('twin', agent, { count: 2, methods: { say: {} } });
+    const to = (id: string) => clientOf(new URL(`../${id}/`, url).href, 'JSONRPC', answer);
+    for (const id of ['chat%2F7', 'twin@*']) expect(resultsOf(await (await to(id)).send('hi'))).toEqual(['hi!']);
+    expect((await (await to('twin@*')).card()).skills).toMatchObject([{ id: 'say' }]);
+  });
+
+  it('is called again if it was stopped in the middle', async () => {
+    const { client, mesh, registration } = await served(async function* (_: string, { signal }: CallContext) {
+      yield 'half';
+      await sleep(60_000, undefined, { signal });
+    });
+    const { id } = await new View().read(client.stream('go'), ({ text }) => text === 'half');
+    await registration.unregister();
+    await mesh.registry.register('ada', () => 'whole');
+    await eventually(async () => expect(resultsOf(await client.get(id))).toEqual(['whole']));
   });
 
   it('runs once for a repeated message', async () => {
