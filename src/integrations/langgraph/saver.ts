@@ -180,7 +180,8 @@ export class MeshSaver extends BaseCheckpointSaver {
     let count = 0;
     for await (const thread of this.#threads.all()) {
       const newest = await thread.find('');
-      if (Date.now() - (newest ? Date.parse(newest.row.time) : thread.createdAt) < idleMs) continue;
+      const isIdle = Date.now() - (newest ? Date.parse(newest.row.time) : thread.createdAt) >= idleMs;
+      if (!isIdle) continue;
       await this.#threads.delete(thread.id);
       count++;
     }
