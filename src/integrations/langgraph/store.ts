@@ -84,7 +84,11 @@ export class MeshStore extends BaseStore {
     const puts = new Map<string, PutOperation>();
     for (const operation of operations) {
       if ('namespace' in operation) validateNamespace(operation.namespace, { allowReservedRoot: true });
-      if ('value' in operation) puts.set(keyOf(operation), operation);
+      if (!('value' in operation)) continue;
+      if (typeof operation.value !== 'object') {
+        throw invalid(`Cannot put the item '${operation.key}'`, { value: 'must be an object, such as { text }' });
+      }
+      puts.set(keyOf(operation), operation);
     }
     const results: unknown[] = [];
     for await (const some of inBatches(operations))

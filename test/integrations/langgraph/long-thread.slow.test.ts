@@ -25,7 +25,7 @@ it('keeps a thread of 1,000 turns on disk in bytes that grow with its length', {
   }
   const [start = 0, first = 0, , third = 0, last = 0] = used;
   expect(last - third).toBeLessThan(1.2 * (first - start));
-  // No row is ever replaced, so this is also what was sent. Whole lists would take 1.5 GB.
+  // No row is ever replaced, so this is also what was sent. Whole lists would take over 1 GB.
   expect(last - start).toBeLessThan(turns * 10_000);
 
   let reads = 0;

@@ -46,7 +46,7 @@ const kinds = {
 } as unknown as Record<string, typeof chat>;
 
 describe.each(Object.entries(kinds))('with %s', (_, builder) => {
-  it('stores as much for late turns as for early ones', async () => {
+  it('stores as much for late turns as for early ones', { tags: ['large'] }, async () => {
     const graphs = [builder().compile(fresh()), builder().compile(fresh())];
     const used = [await storedBytes(mesh)];
     let last = { messages: [] as { content: unknown }[] };

@@ -105,10 +105,11 @@ it('serves the nodes of a graph', async () => {
   expect(await new MeshStore(mesh).listNamespaces()).toEqual([['users', 'ada']]);
 });
 
-it('refuses vectors of the wrong size, and stores nothing', async () => {
+it('refuses vectors of the wrong size and values that are no objects, and stores nothing', async () => {
   const store = new MeshStore(mesh, { name: name(), index: { dims: 1536, embeddings } });
   await expect(store.put(['a'], 'k', { n: 1 })).rejects.toThrow(
     'returned 8 numbers for a text, but index.dims is 1536',
   );
+  await expect(store.put(['a'], 'k', undefined as never)).rejects.toThrow('value must be an object');
   expect(await store.listNamespaces()).toEqual([]);
 });
