@@ -20,7 +20,7 @@ export const outputsIn = (prompt: LanguageModelV4Prompt) =>
     role === 'tool' ? content.flatMap((part) => (part.type === 'tool-result' ? [part.output] : [])) : [],
   );
 
-export function endOf(content: Answer) {
+function endOf(content: Answer) {
   const hasCalls = content.some(({ type }) => type === 'tool-call');
   return {
     finishReason: { unified: hasCalls ? 'tool-calls' : 'stop', raw: undefined },
