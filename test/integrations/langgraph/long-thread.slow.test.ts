@@ -4,11 +4,12 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
 import { MeshSaver } from '../../../src/langgraph.ts';
+import { size } from '../../simulation/seeds.ts';
 import { chat, contents, keysIn, on, say, storedBytes, text, watched } from './graphs.ts';
 
-const turns = 1000;
+const turns = size(240, 1000);
 
-it('keeps a thread of 1,000 turns on disk in bytes that grow with its length', { timeout: 1_200_000 }, async () => {
+it(`keeps a thread of ${turns} turns on disk in bytes that grow with its length`, { timeout: 1_200_000 }, async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-langgraph-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   await using mesh = await createMesh({
@@ -25,7 +26,7 @@ it('keeps a thread of 1,000 turns on disk in bytes that grow with its length', {
   }
   const [start = 0, first = 0, , third = 0, last = 0] = used;
   expect(last - third).toBeLessThan(1.2 * (first - start));
-  // No row is ever replaced, so this is also what was sent. Whole lists would take over 1 GB.
+  // No row is ever replaced, so this is also what was sent. Whole lists would take many times as much.
   expect(last - start).toBeLessThan(turns * 10_000);
 
   let reads = 0;
