@@ -22,8 +22,8 @@ import { LRUCache } from 'lru-cache';
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import type { Mesh, StrongMap } from '../../index.ts';
+import { checkMesh, update } from '../rows.ts';
 import { checkOrder, outwait } from './clocks.ts';
-import { checkMesh, update } from './rows.ts';
 import { type CheckpointRow, type Saved, type Stored, type TaskRow, type Thread, Threads } from './threads.ts';
 
 export interface MeshSaverOptions {

@@ -20,7 +20,7 @@ import {
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import type { Mesh, StrongMap } from '../../index.ts';
-import { checkMesh, digest, inBatches, update } from './rows.ts';
+import { checkMesh, digest, inBatches, update } from '../rows.ts';
 import { embed, similarity } from './vectors.ts';
 
 export interface MeshStoreOptions {

@@ -13,7 +13,7 @@ import { LRUCache } from 'lru-cache';
 import { invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh, StrongMap, Versioned } from '../../index.ts';
-import { digest, inBatches, scan } from './rows.ts';
+import { digest, inBatches, scan } from '../rows.ts';
 import { ValueCache, type ValueRow, Values } from './values.ts';
 
 /** What the serializer made of a value: its type, and its bytes or their id in `Values`. */

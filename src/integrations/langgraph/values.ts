@@ -9,8 +9,8 @@ import { randomBytes } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import { QuorateError } from '../../base/errors.ts';
 import type { StrongMap } from '../../index.ts';
+import { scan } from '../rows.ts';
 import { Assembly, difference, type Piece, weightOf } from './delta.ts';
-import { scan } from './rows.ts';
 
 export interface ValueRow {
   readonly base: string | undefined;

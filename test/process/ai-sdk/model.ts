@@ -1,10 +1,6 @@
 /** The model and the weather service of both quick starts. They report each call, and `HANG_AT` names one that never ends. */
 import { calls, outputsIn, says, scripted } from '../../integrations/ai-sdk/scripted.ts';
-
-async function report(call: string): Promise<void> {
-  console.log(call);
-  if (call === process.env['HANG_AT']) await new Promise(() => setInterval(() => undefined, 1_000));
-}
+import { report } from '../report.ts';
 
 export const model = scripted(async (turn, prompt) => {
   await report(`model ${turn}`);

@@ -1,7 +1,7 @@
-/** Keys and ranged reads for the maps of the checkpointer and the store. */
+/** Keys and ranged reads for the maps in which agent frameworks keep their data. */
 import { createHash } from 'node:crypto';
-import { invalid } from '../../base/checks/arguments.ts';
-import type { MapEntry, Mesh, StrongMap } from '../../index.ts';
+import { invalid } from '../base/checks/arguments.ts';
+import type { MapEntry, Mesh, StrongMap } from '../index.ts';
 
 /** Stands in a key for any text, whatever its length and characters. JSON keeps half emojis apart. */
 export const digest = (text: string | readonly string[]): string =>
