@@ -1,0 +1,153 @@
+/** A runner whose calls are steps of a workflow. */
+import {
+  Agent,
+  type AgentInputItem,
+  Handoff,
+  type Model,
+  type NonStreamRunOptions,
+  type RunConfig,
+  Runner,
+  type RunResult,
+  RunState,
+  type Session,
+  type StreamedRunResult,
+  type StreamRunOptions,
+  type Tool,
+} from '@openai/agents';
+import { type Flow, QuorateError } from '../../index.ts';
+import { withFirstOffer } from './mesh-tools.ts';
+import { ModelSteps } from './model-steps.ts';
+import { sessionSteps } from './session-steps.ts';
+import { guardrailSteps, Steps } from './steps.ts';
+import { type ToolOptions, toolSteps } from './tool-steps.ts';
+
+/** The settings of the SDK's `Runner`, and those of the steps. */
+export interface DurableOptions extends Partial<RunConfig>, ToolOptions {}
+
+// biome-ignore lint/suspicious/noExplicitAny: the constraint of `Runner.run`, which an override must repeat.
+type AnyAgent = Agent<any, any>;
+
+/**
+ * Returns a runner in which each model call, tool call, guardrail and use of a session is a step of `flow`. A tool that
+ * needs approval waits in `flow.approve`.
+ *
+ * @example
+ * mesh.workflows.define('agent', async (flow, prompt: string) => (await durable(flow).run(agent, prompt)).finalOutput);
+ */
+export function durable(flow: Flow, options: DurableOptions = {}): DurableRunner {
+  if (options instanceof Agent || options instanceof Runner) {
+    throw refused(
+      'options',
+      'durable takes the settings of a Runner, and returns one: durable(flow, runner.config).run(agent, input).',
+    );
+  }
+  return new DurableRunner(new Steps(flow), options);
+}
+
+const refused = (name: string, text: string): QuorateError => new QuorateError('INVALID_ARGUMENT', text, { name });
+
+/** The agent of which each copy was made. `result.lastAgent` is a copy, and may be run again. */
+const originals = new WeakMap<AnyAgent, AnyAgent>();
+
+const modelSteps = <Name>(steps: Steps, model: Model | Name): Model | Name =>
+  typeof model === 'object' && model !== null ? new ModelSteps(steps, model as Model) : model;
+
+export class DurableRunner extends Runner {
+  readonly #steps: Steps;
+  readonly #options: ToolOptions;
+  readonly #agents = new Map<AnyAgent, AnyAgent>();
+  readonly #sessions = new WeakMap<Session, Session>();
+  /** For an agent that runs inside a step. */
+  readonly #plain: Runner;
+
+  constructor(steps: Steps, options: DurableOptions) {
+    const plain = new Runner(options);
+    const { model, modelProvider, inputGuardrails = [], outputGuardrails = [] } = plain.config;
+    super({
+      ...options,
+      ...(model !== undefined && { model: modelSteps(steps, model) }),
+      modelProvider: { getModel: async (name) => new ModelSteps(steps, await modelProvider.getModel(name)) },
+      inputGuardrails: inputGuardrails.map((one) => guardrailSteps(steps, one, 'execute')),
+      outputGuardrails: outputGuardrails.map((one) => guardrailSteps(steps, one, 'execute')),
+    });
+    this.#steps = steps;
+    this.#options = options;
+    this.#plain = plain;
+  }
+
+  override run<TAgent extends AnyAgent, TContext = undefined>(
+    agent: TAgent,
+    input: string | AgentInputItem[] | RunState<TContext, TAgent>,
+    options?: NonStreamRunOptions<TContext, TAgent>,
+  ): Promise<RunResult<TContext, TAgent>>;
+  override run<TAgent extends AnyAgent, TContext = undefined>(
+    agent: TAgent,
+    input: string | AgentInputItem[] | RunState<TContext, TAgent>,
+    options?: StreamRunOptions<TContext, TAgent>,
+  ): Promise<StreamedRunResult<TContext, TAgent>>;
+  override async run(agent: AnyAgent, input: unknown, options: { readonly session?: Session } = {}): Promise<unknown> {
+    if (this.#steps.isInStep) return this.#plain.run(originals.get(agent) ?? agent, input as string, options);
+    if (input instanceof RunState && !this.#isOwn(input.currentAgent)) {
+      throw refused(
+        'input',
+        'A durable runner continues only the `state` of its own results. A workflow needs no saved state: it replays the run.',
+      );
+    }
+    const { session } = options;
+    return super.run(this.#copyOf(agent), input as string, {
+      ...options,
+      ...(session && { session: this.session(session) }),
+    });
+  }
+
+  /** Returns a session whose methods are steps, for use in the code of the workflow. `run` does this by itself. */
+  session(session: Session): Session {
+    const made = this.#sessions.get(session) ?? sessionSteps(this.#steps, session);
+    this.#sessions.set(session, made).set(made, made);
+    return made;
+  }
+
+  #isOwn(agent: AnyAgent): boolean {
+    return this.#agents.get(originals.get(agent) ?? agent) === agent;
+  }
+
+  /** Many runs share an agent, so it stays as it is. The copy inherits its listeners, which `clone` would drop. */
+  #copyOf(given: AnyAgent): AnyAgent {
+    if (!(given instanceof Agent)) throw refused('agent', 'The first argument of run must be an Agent.');
+    const agent = originals.get(given) ?? given;
+    const made = this.#agents.get(agent);
+    if (made !== undefined) return made;
+    if ('defaultManifest' in agent) {
+      throw refused(
+        'agent',
+        `Agent '${agent.name}' cannot be durable: another process would not have its sandbox. Run it with the SDK's own run, inside one flow.step.`,
+      );
+    }
+    const [steps, copy] = [this.#steps, Object.create(agent) as AnyAgent];
+    this.#agents.set(agent, copy);
+    originals.set(copy, agent);
+    copy.model = modelSteps(steps, agent.model);
+    copy.inputGuardrails = agent.inputGuardrails.map((one) => guardrailSteps(steps, one, 'execute'));
+    copy.outputGuardrails = agent.outputGuardrails.map((one) => guardrailSteps(steps, one, 'execute'));
+    copy.handoffs = agent.handoffs.map((one) => (one instanceof Handoff ? this.#handoff(one) : this.#copyOf(one)));
+    const inSteps = (tools: readonly Tool[]): Tool[] => tools.map((one) => toolSteps(steps, one, this.#options));
+    let pinned: Promise<void> | undefined;
+    copy.getMcpTools = async (...given) => inSteps(await agent.getMcpTools(...given));
+    copy.getAllTools = async (...given) => {
+      pinned ??= withFirstOffer(steps, agent.tools).then((tools) => {
+        copy.tools = inSteps(tools);
+      });
+      await pinned;
+      return agent.getAllTools.apply(copy, given);
+    };
+    return copy;
+  }
+
+  #handoff(handoff: AnyAgent['handoffs'][number] & Handoff): Handoff {
+    return handoff.clone({
+      agent: this.#copyOf(handoff.agent),
+      agentName: handoff.agentName,
+      onInvokeHandoff: async (...given) => this.#copyOf(await handoff.onInvokeHandoff(...given)),
+    });
+  }
+}

@@ -1,0 +1,7 @@
+/** `quorate/openai-agents`: connects the OpenAI Agents SDK to a mesh. Needs the package `@openai/agents`, version 0.20. */
+
+export type { MeshToolsOptions } from './integrations/agent-tools.ts';
+export { type DurableOptions, type DurableRunner, durable } from './integrations/openai-agents/durable.ts';
+export { meshTools } from './integrations/openai-agents/mesh-tools.ts';
+export { MeshSession } from './integrations/openai-agents/session.ts';
+export { stepOf, type ToolStepOptions } from './integrations/openai-agents/tool-steps.ts';
