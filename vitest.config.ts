@@ -11,6 +11,9 @@ export default defineConfig({
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
       // No test needs them, and each process would take a tenth longer to start.
       NODE_EXTRA_CA_CERTS: '',
+      // Mastra would report its use, and fetch lists of models.
+      MASTRA_TELEMETRY_DISABLED: '1',
+      MASTRA_OFFLINE: '1',
     },
     include: testFiles(tier),
     tags: [{ name: 'large', description: 'Takes seconds because of its size, and is left to npm run test:all.' }],
