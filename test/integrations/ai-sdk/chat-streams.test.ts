@@ -1,16 +1,20 @@
 import {
   AbstractChat,
   DefaultChatTransport,
+  isStepCount,
+  jsonSchema,
   streamText,
+  tool,
   toUIMessageStream,
   type UIMessage,
   type UIMessageChunk,
 } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { describe, expect, it } from 'vitest';
-import { chatStreams } from '../../../src/ai-sdk.ts';
-import type { Mesh } from '../../../src/index.ts';
+import { chatStreams, durable } from '../../../src/ai-sdk.ts';
+import type { Flow, Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { calls, partsOf, says } from './scripted.ts';
 
 type Sim = Awaited<ReturnType<typeof simulateMesh>>;
 
@@ -145,14 +149,14 @@ describe('chatStreams', () => {
   });
 
   /** Node 3 begins the answer, and node 2 can take it over. Node 0 serves the page. */
-  async function inRun(sim: Sim, first: () => ReadableStream<UIMessageChunk>, second: typeof first) {
+  async function inRun(sim: Sim, first: (flow: Flow) => ReadableStream<UIMessageChunk>, second: typeof first) {
     const [a, , c, d] = sim.nodes as [Mesh, Mesh, Mesh, Mesh];
-    d.workflows.define('answer', (flow) => chatStreams(d).write(flow, first()));
+    d.workflows.define('answer', (flow) => chatStreams(d).write(flow, first(flow)));
     const workflow = { start: (input: null, options: { id: string }) => a.workflows.start('answer', input, options) };
     const page = new Page(() => chatStreams(a).start('chat/1', workflow, null));
     const sent = page.sendMessage({ text: 'Go' });
     await until(sim, () => page.text.length === 4);
-    c.workflows.define('answer', (flow) => chatStreams(c).write(flow, second()));
+    c.workflows.define('answer', (flow) => chatStreams(c).write(flow, second(flow)));
     return { page, sent, writer: d };
   }
 
@@ -186,6 +190,32 @@ describe('chatStreams', () => {
     sim.crash(writer);
     await sent;
     expect([page.status, page.error?.message]).toEqual(['error', expect.stringContaining('reload')]);
+  });
+
+  it('finishes a durable tool loop on another node, and repeats only the call that was under way', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 7 });
+    const answers = [[...says('a '), ...calls(['look', {}])], says('b c d e f '), says('x y z')];
+    async function* slowly(content: (typeof answers)[number] = []) {
+      for (const part of partsOf(content)) yield await sim.advance(1_000).then(() => part);
+    }
+    const model = new MockLanguageModelV4({
+      doStream: async () => ({ stream: ReadableStream.from(slowly(answers.shift())) }),
+    });
+    let looks = 0;
+    const tools = { look: tool({ inputSchema: jsonSchema({ type: 'object' }), execute: () => new Date(++looks) }) };
+    const loop = (flow: Flow) => {
+      const { stream } = streamText(durable(flow, { model, tools, prompt: 'Go', stopWhen: isStepCount(5) }));
+      return toUIMessageStream({ stream, generateMessageId: () => flow.id });
+    };
+    const { page, sent, writer } = await inRun(sim, loop, loop);
+    sim.crash(writer);
+    await sent;
+    expect([page.text, page.status, looks]).toEqual(['a x y z', 'ready', 1]);
+    expect(page.lastMessage?.parts.map(({ type }) => type).join(' ')).toBe('step-start text tool-look step-start text');
+    const whole = structuredClone(page.messages);
+    const late = new Page(() => chatStreams(sim.nodes[1]).resume('chat/1', { ended: true }), structuredClone(whole));
+    await late.resumeStream();
+    expect(late.messages).toEqual(whole);
   });
 
   it('goes on when the writer was only cut off', async () => {

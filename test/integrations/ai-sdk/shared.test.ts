@@ -1,7 +1,7 @@
 import { APICallError, generateText, streamText, wrapLanguageModel } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { describe, expect, it } from 'vitest';
-import { shared } from '../../../src/ai-sdk.ts';
+import { durable, shared } from '../../../src/ai-sdk.ts';
 import { pauseMsOf } from '../../../src/integrations/ai-sdk/provider-errors.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
@@ -214,6 +214,51 @@ describe('shared', () => {
     expect(await (await flow.start()).result()).toBe('hi');
     await t.sim.advance(2_000);
     expect(t.states()).toEqual(Array(4).fill('closed'));
+  });
+
+  it('charges nothing for a replay, and lets a durable call wait for a pause without a retry', async () => {
+    await using t = await setUp({ tokens: 100_000, timeoutMs: 1_000 }, { doGenerate: async () => answer() });
+    const define = (node: 2 | 3) =>
+      t.sim.nodes[node].workflows.define('twice', async (flow) => {
+        const ask = () => generateText(durable(flow, { model: t.model(node), prompt, maxRetries: 0 }));
+        await ask();
+        await flow.event('go');
+        return (await ask()).text;
+      });
+    define(2);
+    const run = await t.sim.nodes[0].workflows.start('twice');
+    await t.sim.advance(2_000);
+    expect(await t.total()).toMatchObject({ spent: 100 });
+    define(3);
+    t.sim.crash(t.sim.nodes[2]);
+    t.sim.nodes[0].infrastructure.limiter('llm/calls')?.pause(40_000);
+    const began = t.sim.now;
+    await t.sim.advance(1_000);
+    await run.signal('go');
+    expect(await run.result()).toBe('hi');
+    expect(t.sim.now - began).toBeGreaterThan(39_000);
+    expect(await t.total()).toMatchObject({ spent: 200 });
+    expect(t.mock.doGenerateCalls).toHaveLength(2);
+  });
+
+  it('lets a durable stream wait for the next period of a spent budget', { tags: ['large'] }, async () => {
+    const parts = [{ type: 'text-start', id: 't' }, delta, { type: 'text-end', id: 't' }, finish];
+    await using sim = await simulateMesh({ nodes: 1 });
+    const [mesh] = sim.nodes;
+    const stream = ReadableStream.from(parts) as never;
+    const mock = new MockLanguageModelV4({ doGenerate: answer(900, 100), doStream: { stream } });
+    const model = wrapLanguageModel({ model: mock, middleware: shared(mesh, 'llm', { tokens: 1_000, per: 'hour' }) });
+    await generateText({ model, prompt });
+    await sim.advance(1_000);
+    const ask = mesh.workflows.define(
+      'ask',
+      async (flow) => streamText(durable(flow, { model, prompt, maxRetries: 0 })).text,
+    );
+    const run = await ask.start();
+    await sim.advance(70_000);
+    expect(mock.doStreamCalls).toHaveLength(0);
+    await sim.advance(3_600_000);
+    expect(await run.result()).toBe(delta.delta);
   });
 
   it('names wrong options', async () => {
