@@ -1,0 +1,20 @@
+import { Agent } from '@mastra/core/agent';
+import { createTool } from '@mastra/core/tools';
+import { createMesh } from 'quorate';
+import { durable } from 'quorate/ai-sdk';
+import * as z from 'zod';
+import { forecast, model } from './model.ts';
+
+const weather = createTool({
+  id: 'weather',
+  description: 'Tells the weather in a city',
+  inputSchema: z.object({ city: z.string() }),
+  execute: ({ city }) => forecast(city),
+});
+const config = { id: 'guide', name: 'Guide', instructions: 'Find the sun.', model, tools: { weather } };
+const ask = async (agent: Agent): Promise<string> => (await agent.generate('Where?', { toolCallConcurrency: 1 })).text;
+
+await using mesh = await createMesh({ mode: 'cluster' });
+const guide = mesh.workflows.define('guide', (flow) => ask(new Agent(durable(flow, config))));
+const text = await (await guide.start(undefined, { id: 'trip' })).result();
+console.log(text);
