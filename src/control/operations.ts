@@ -1,15 +1,15 @@
 /**
- * The table of all operations of a running node, used by both the command line and the control socket. To add an
- * operation, declare it in the `operations` folder. If it is in a new file, also list it here.
+ * The table of all operations of a running node, used by the command line, the control socket and the HTTP API. To add
+ * an operation, declare it in the `operations` folder. If it is in a new file, also list it here.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
-import { agents } from './operations/agents.ts';
+import { agents, agentsList } from './operations/agents.ts';
 import { atoms } from './operations/atoms.ts';
 import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
-import { call } from './operations/call.ts';
+import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { infrastructure } from './operations/infrastructure.ts';
@@ -34,7 +34,19 @@ import { workflows } from './operations/workflows.ts';
 /** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
   'A node:': [status, doctor, drain, outbox],
-  'Its mesh:': [top, members, endMember, agents, ...supervision, call, watch, ...variables, ...infrastructure],
+  'Its mesh:': [
+    top,
+    members,
+    endMember,
+    agents,
+    agentsList,
+    ...supervision,
+    call,
+    ...calls,
+    watch,
+    ...variables,
+    ...infrastructure,
+  ],
   'Agreement:': [
     ...validators,
     ...tasks.map(scoped),

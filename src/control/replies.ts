@@ -11,6 +11,7 @@ export const list = v.array;
 /** For an operation that may have no reply. Over HTTP, that is status 204. */
 export const orNothing = v.optional;
 export const nothing = v.undefined();
+export const yes = v.boolean();
 export const text = v.string();
 export const whole = v.pipe(v.number(), v.integer());
 /** A value of the application. */
@@ -230,3 +231,77 @@ export const streamEntry = named(
   v.object({ type: v.picklist(['item', 'restart', 'interrupted']), offset: text, at: time, value }),
 );
 export const offset = v.object({ offset: text });
+
+export const variable = named(
+  'Variable',
+  v.object({
+    name: text,
+    kind: v.picklist(['float', 'integer', 'boolean', 'choice', 'composite']),
+    scope: v.picklist(['node', 'zone', 'cluster']),
+    zone: maybeText,
+    sync: v.picklist(['eventual', 'strong']),
+    rule: text,
+    definedVersion: whole,
+    terms: fields,
+    definedBy: list(text),
+    here: v.optional(v.picklist(['defined', 'adopted'])),
+    otherVersions: list(whole),
+    conflicts: list(v.object({ node: text, difference: list(v.object({ field: text, stands: text, differs: text })) })),
+    isAgreed: v.boolean(),
+    obstacle: maybeText,
+    value,
+    source: maybeText,
+    version: whole,
+    agreed: v.optional(versioned),
+    contributions: whole,
+    ignored: whole,
+    conflict: maybeText,
+  }),
+);
+const contribution = v.object({
+  node: text,
+  value,
+  weight: v.number(),
+  performance: v.optional(v.number()),
+  at: v.number(),
+  share: v.number(),
+});
+export const explainedVariable = named(
+  'ExplainedVariable',
+  v.object({
+    variable,
+    explanation: v.object({
+      value,
+      rule: text,
+      source: text,
+      counted: list(contribution),
+      ignored: list(v.object({ node: text, reason: text })),
+      summary: text,
+    }),
+  }),
+);
+export const variableChange = named(
+  'VariableChange',
+  v.object({
+    type: v.picklist(['value', 'change']),
+    name: text,
+    value,
+    previous: value,
+    version: whole,
+    at: time,
+    cause: maybeText,
+  }),
+);
+export const variableWrite = named(
+  'VariableWrite',
+  v.object({
+    name: text,
+    value,
+    version: whole,
+    isAgreed: v.boolean(),
+    adopted: v.boolean(),
+    acknowledged: list(text),
+    unacknowledged: list(v.object({ agent: text, reason: text })),
+  }),
+);
+export const withdrawn = v.object({ name: text, withdrawn: v.boolean(), left: v.boolean() });

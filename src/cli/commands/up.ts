@@ -114,6 +114,14 @@ const input = {
     'allow changes from that page, such as approving, retrying and cancelling',
     flag,
   ),
+  http: option('--http <address>', 'serve the API for other languages there: 8080, or 0.0.0.0:8080', place),
+  httpTokenFile: option(
+    '--http-token-file <file>',
+    'its token (default: QUORATE_HTTP_TOKEN, else one that is kept in the data directory)',
+    text,
+  ),
+  httpAdmin: option('--http-admin', 'let its clients also administer the mesh', flag),
+  httpOrigins: option('--http-origins <origins>', 'let pages of these origins use it: https://app.example,…', names),
   control: option('--no-control', 'do not open a control socket; other commands then cannot reach this node', flag),
 };
 type Options = Input<typeof input>;
@@ -127,7 +135,10 @@ export const up = command({
   hint: "to choose a port, type '--listen 4700'",
   input,
   isOffline: true,
-  check({ mcp, control }) {
+  check({ mcp, control, http, httpTokenFile, httpAdmin, httpOrigins }) {
+    if (http === undefined && (httpTokenFile ?? httpAdmin ?? httpOrigins) !== undefined) {
+      throw new QuorateError('INVALID_ARGUMENT', 'The flags of the HTTP API need its address: add --http 8080.');
+    }
     if (mcp !== undefined && control === false) {
       throw new QuorateError('INVALID_ARGUMENT', '--mcp needs the control socket: start without --no-control.');
     }
@@ -207,7 +218,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   let isLoaded = modules.length === 0;
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
   try {
-    web = await serveSites({ health }, await sitesOf(options, mesh, measured));
+    web = await serveSites({ health }, await sitesOf(options, mesh, measured, logger));
     const { serveControl } = await import('../../admin.ts');
     const control =
       options.control === false ? undefined : await serveControl(mesh, given({ bootstrap: settings.bootstrap }));
@@ -245,7 +256,7 @@ function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
 }
 
 /** Returns the sites to serve over HTTP, each with its address. */
-async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefined): Promise<Site[]> {
+async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefined, logger: Logger): Promise<Site[]> {
   const { health, metrics, dashboard, dashboardChanges = false, bootstrap } = options;
   const sites: Site[] = [];
   if (health !== undefined) sites.push({ at: health, routes: {} });
@@ -253,6 +264,12 @@ async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefi
   if (dashboard !== undefined) {
     const page = await import('../../integrations/web/dashboard.ts');
     sites.push(await page.dashboard(dashboard, mesh, { started: given({ bootstrap }), mayChange: dashboardChanges }));
+  }
+  if (options.http !== undefined) {
+    const { apiSite } = await import('../../integrations/http/site.ts');
+    const { httpTokenFile: tokenFile, httpAdmin: admin, httpOrigins: origins } = options;
+    const onError = ({ message }: Error): void => logger.warn(message, { part: 'http' });
+    sites.push(apiSite(options.http, mesh, { tokenFile, admin, origins, onError }));
   }
   return sites;
 }
@@ -317,6 +334,7 @@ function announce(
     load: options.load ?? [],
     hasNetworkKey,
   });
+  const [http] = web.flatMap(({ address, api }) => (api ? [{ ...api, url: `${address}${api.path}` }] : []));
   if (json) {
     const facts = {
       node: mesh.id,
@@ -330,6 +348,8 @@ function announce(
       control,
       web: web.map(({ address }) => address),
       dashboard: web.find(({ page }) => page !== undefined)?.page,
+      http: http?.url,
+      httpTokenIn: http?.tokenIn,
     };
     terminal.out(`${toJson({ at: new Date(), event: 'ready', ...facts })}\n`);
     return;
@@ -342,6 +362,7 @@ function announce(
   row('identity', dataDir === undefined ? 'new; gone when it stops (--data-dir keeps one)' : `kept in ${dataDir}`);
   for (const address of addresses) row('address', address);
   for (const { address, page, path } of web) row(page === undefined ? 'web' : 'page', page ?? `${address}${path}`);
+  if (http !== undefined) row('api', `${http.url} (its token is in ${http.tokenIn})`);
   const command = invocation();
   if (join !== undefined) terminal.out(`\nTo join from another terminal:\n\n  ${paint.cyan(join)}\n`);
   if (control !== undefined) {

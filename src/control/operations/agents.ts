@@ -7,6 +7,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, flag, oneOf, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, operation, type Reader } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { fieldsOf, typeOf } from '../schema-text.ts';
 import { paint, paintState, table } from '../text.ts';
 import { collect } from './listing.ts';
@@ -37,6 +38,7 @@ const agentOrCriteria: typeof criteria = {
 
 export const agents = operation({
   name: 'agents',
+  audience: 'local',
   isReading: true,
   summary: 'list or find agents, or show one of them',
   input: {
@@ -84,6 +86,16 @@ export const agents = operation({
   },
   outcome: (found, asked) =>
     asked.criteria !== undefined && (found as Listed).every(isAbsent) ? 'noMatch' : undefined,
+});
+
+export const agentsList = operation({
+  name: 'agents list',
+  audience: 'applications',
+  reply: replies.list(replies.agent),
+  isReading: true,
+  summary: 'list the registered agents, with their capabilities and the schemas of their methods',
+  input: { where: option('--where <terms...>', 'criteria, such as {"capabilities": "summarise"}', criteria), ...input },
+  run: (mesh, { where, ...asked }) => find(mesh, { ...asked, ...(where && { criteria: where }) }),
 });
 
 /** Reports whether this is a supervised agent that is not running, and therefore has no registry record. */

@@ -1,12 +1,19 @@
 /** Operations on shared counters and maps. */
+import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
+import { argument, json, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { paint, table } from '../text.ts';
 import { collect, limit, omitted } from './listing.ts';
 
-const map = argument('<map>', 'the name of the map', text);
+const map = overHttp(argument('<map>', 'the name of the map', text), {
+  schema: v.pipe(
+    text.schema,
+    v.check((name) => !name.startsWith('quorate/'), "must not begin with 'quorate/': those maps are the mesh's own"),
+  ),
+});
 const key = argument('<key>', 'the key of the entry', text);
 const timeoutMs = timeout();
 const ifVersion = option(
@@ -22,6 +29,8 @@ function missing(name: string, wanted: string): never {
 export const atoms: readonly Operation[] = [
   operation({
     name: 'counter',
+    audience: 'applications',
+    reply: replies.whole,
     summary: 'read or add to a shared counter',
     hint: "to add 1, type '--add 1'",
     input: {
@@ -37,6 +46,8 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map list',
+    audience: 'applications',
+    reply: replies.list(replies.mapEntry),
     isReading: true,
     summary: 'list the entries of a shared map',
     input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text), limit, timeoutMs },
@@ -57,6 +68,8 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map get',
+    audience: 'applications',
+    reply: replies.versioned,
     isReading: true,
     summary: 'print the value of an entry (with --json, also its version); exit code 4 if it does not exist',
     input: { map, key, timeoutMs },
@@ -66,6 +79,8 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map set',
+    audience: 'applications',
+    reply: replies.version,
     summary: 'write an entry',
     largeField: 'value',
     input: { map, key, value: argument('<value>', 'JSON, or plain text', json), ifVersion, timeoutMs },
@@ -75,6 +90,8 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map delete',
+    audience: 'applications',
+    reply: replies.yes,
     summary: 'delete an entry; exit code 4 if it does not exist',
     input: { map, key, ifVersion, timeoutMs },
     run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
@@ -83,6 +100,8 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map watch',
+    audience: 'applications',
+    reply: replies.mapChange,
     isReading: true,
     summary: 'print the entries of a map, and then each change, until Ctrl-C',
     input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text) },

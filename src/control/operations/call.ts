@@ -1,10 +1,23 @@
 /** Calls one agent, chosen by id or by criteria, or all matching agents, and returns the replies. */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, criteria, flag, json, milliseconds, oneOf, option, parseJson, text } from '../field.ts';
+import {
+  argument,
+  criteria,
+  flag,
+  json,
+  milliseconds,
+  oneOf,
+  option,
+  parseJson,
+  requiredOption,
+  text,
+} from '../field.ts';
 import { toJson } from '../json.ts';
-import { operation } from '../operation.ts';
+import { type Input, type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
 
 type CallOptions = NonNullable<Parameters<Mesh['call']>[2]>;
@@ -19,8 +32,19 @@ type OneOfAll =
 const strategies = ['nearestHealthy', 'leastLoaded', 'roundRobin', 'random', 'sameZone'] as const;
 const maxStdinBytes = 4 * 1024 * 1024;
 
+const how = {
+  strategy: option('--strategy <name>', `how --where chooses: ${strategies.join(', ')}`, oneOf(...strategies)),
+  method: option('--method <name>', 'a method of the agent', text),
+  timeoutMs: option(
+    '--timeout <ms>',
+    'deadline in milliseconds (default: what the agent states, else 60000)',
+    milliseconds,
+  ),
+};
+
 export const call = operation({
   name: 'call',
+  audience: 'local',
   summary: 'call an agent and print its reply',
   input: {
     agent: argument('[agent]', 'id of the agent; leave it out with --where', text),
@@ -34,13 +58,7 @@ export const call = operation({
       criteria,
     ),
     all: option('--all', 'with --where: call all that match, and print each reply as it comes', flag),
-    strategy: option('--strategy <name>', `how --where chooses: ${strategies.join(', ')}`, oneOf(...strategies)),
-    method: option('--method <name>', 'a method of the agent', text),
-    timeoutMs: option(
-      '--timeout <ms>',
-      'deadline in milliseconds (default: what the agent states, else 60000)',
-      milliseconds,
-    ),
+    ...how,
     idempotencyKey: option('--key <text>', 'idempotency key: a repeat with the same key runs once', text),
     stream: option('--stream', 'print each item of a streamed reply as it comes', flag),
   },
@@ -50,8 +68,7 @@ export const call = operation({
       ? { agent, message, ...options }
       : { message: agent, ...options },
   check({ agent, where, all, strategy, stream, idempotencyKey }) {
-    if (agent === undefined && where === undefined) throw refused('Which agent? Give its id, or --where terms.');
-    if (agent !== undefined && where !== undefined) throw refused('Name an agent or use --where, not both.');
+    checkTarget({ agent, where });
     if (all && where === undefined) throw refused('--all needs --where to select the agents.');
     if (all && (stream || strategy !== undefined))
       throw refused('--all cannot be combined with --stream or --strategy.');
@@ -59,15 +76,14 @@ export const call = operation({
       throw refused('A streamed reply is not kept, so --key has no effect with --stream. Remove one of them.');
     }
   },
-  async *run(mesh, { agent, where, message = null, all, stream, strategy, ...rest }, { signal }) {
+  async *run(mesh, { all, stream, ...asked }, { signal }) {
+    const { where, message = null, ...rest } = asked;
     if (all && where !== undefined) {
       yield* callAll(mesh, where, message, { ...rest, signal });
       return;
     }
-    const target = (agent ?? where) as string;
-    const options: CallOptions = { ...rest, ...(strategy && { resolve: { strategy } }), signal };
-    if (stream) yield* mesh.stream<Value>(target, message, options);
-    else yield await mesh.call<Value>(target, message, options);
+    if (stream) yield* mesh.stream<Value>(...callOf(asked, signal));
+    else yield await mesh.call<Value>(...callOf(asked, signal));
   },
   text(reply, _reader, { all }) {
     if (!all) return `${inWords(reply)}\n`;
@@ -77,6 +93,66 @@ export const call = operation({
   json: (reply) => [reply],
   outcome: (reply, { all }) => (all && !(reply as OneOfAll).ok ? 'failure' : undefined),
 });
+
+const ofOne = {
+  agent: option('--agent <id>', 'the id of the agent; leave it out with --where', text),
+  where: option('--where <terms...>', 'calls the best agent that matches: {"capabilities": "summarise"}', criteria),
+  message: option('--message <value>', 'JSON, or plain text', json),
+  ...how,
+};
+
+/** The three forms of `call` for programs, each with replies of one shape. */
+export const calls: readonly Operation[] = [
+  operation({
+    name: 'agents call',
+    audience: 'applications',
+    reply: replies.result,
+    summary: 'call an agent and return its reply',
+    input: ofOne,
+    check: checkTarget,
+    run: async (mesh, asked, { signal }) => ({ result: await mesh.call(...callOf(asked, signal)) }),
+  }),
+  operation({
+    name: 'agents stream',
+    audience: 'applications',
+    reply: replies.value,
+    summary: 'call an agent, and return each item of its streamed reply',
+    input: ofOne,
+    check: checkTarget,
+    async *run(mesh, asked, { signal }) {
+      yield* mesh.stream(...callOf(asked, signal));
+    },
+  }),
+  operation({
+    name: 'agents call-all',
+    audience: 'applications',
+    reply: replies.answer,
+    summary: 'call all agents that match, and return each reply as it comes',
+    input: {
+      where: requiredOption('--where <terms...>', 'criteria, such as {"capabilities": "summarise"}', criteria),
+      message: ofOne.message,
+      method: how.method,
+      timeoutMs: how.timeoutMs,
+    },
+    async *run(mesh, { where, message = null, ...options }, { signal }) {
+      yield* callAll(mesh, where, message, { ...options, signal });
+    },
+  }),
+];
+
+function checkTarget({ agent, where }: { readonly agent?: unknown; readonly where?: unknown }): void {
+  if (agent === undefined && where === undefined) throw refused('Which agent? Give its id, or --where terms.');
+  if (agent !== undefined && where !== undefined) throw refused('Name an agent or use --where, not both.');
+}
+
+/** Returns the arguments of `mesh.call` and `mesh.stream`. */
+function callOf(
+  asked: Input<typeof ofOne>,
+  signal: AbortSignal,
+): [target: string, message: Value, options: CallOptions] {
+  const { agent, where, message = null, strategy, ...rest } = asked;
+  return [(agent ?? where) as string, message, { ...rest, ...(strategy && { resolve: { strategy } }), signal }];
+}
 
 const inWords = (reply: Value): string => (typeof reply === 'string' ? reply : toJson(reply, 2));
 

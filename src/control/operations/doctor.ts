@@ -11,6 +11,7 @@ import { agentsOf } from '../overview/known.ts';
 
 export const doctor = operation({
   name: 'doctor',
+  audience: 'local',
   isReading: true,
   summary: 'check a running node, or this machine',
   input: {},

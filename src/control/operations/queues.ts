@@ -1,9 +1,11 @@
 /** Operations on a queue as a whole: its pause, its groups and their limits. */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { given, type Operation, operation } from '../operation.ts';
 import { heldBackInWords, limitsInWords } from '../overview/words.ts';
+import * as replies from '../replies.ts';
 import { paint, plural, table } from '../text.ts';
 import { collect, limit } from './listing.ts';
 
@@ -33,6 +35,17 @@ const loadOf = ({ running, ready, waiting }: Group): number => running + ready +
 export const queues: readonly Operation[] = [
   pauseCommand('pause', 'let no worker take a task of a queue; running tasks finish'),
   pauseCommand('resume', 'end the pause of a queue'),
+  operation({
+    name: 'tasks result',
+    audience: 'applications',
+    reply: replies.result,
+    isReading: true,
+    summary: 'wait for a task to end, and return its result',
+    input: { queue, key: argument('<key>', 'the key of the task', text), timeoutMs: timeout('none') },
+    run: async ({ coordination }, { queue: name, key, ...options }, { signal }) => ({
+      result: await coordination.tasks(name).result(key, { ...options, signal }),
+    }),
+  }),
   operation({
     name: 'tasks groups',
     isReading: true,

@@ -21,6 +21,7 @@ const maxFetchedBytes = 8 << 20;
 export const runPage: readonly Operation[] = [
   operation({
     name: 'workflows timeline',
+    audience: 'local',
     isReading: true,
     summary: 'read the state of a run, and a page of its steps without their values',
     input: { id, before: option('--before <n>', 'only steps with a lower number', wholeFrom(1)) },
@@ -28,6 +29,7 @@ export const runPage: readonly Operation[] = [
   }),
   operation({
     name: 'workflows unfold',
+    audience: 'local',
     isReading: true,
     summary: 'read the beginning of the values of a run, or of one of its steps',
     input: { id, step: option('--step <n>', 'the number of the step', wholeFrom(1)) },
@@ -39,6 +41,7 @@ export const runPage: readonly Operation[] = [
   }),
   operation({
     name: 'tasks unfold',
+    audience: 'local',
     isReading: true,
     summary: 'read the beginning of the input of a task, and its error',
     input: { queue, key: argument('<key>', 'the key of the task', text) },

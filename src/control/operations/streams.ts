@@ -1,13 +1,16 @@
 /** Operations that list, read and delete durable streams. */
+
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
-import { argument, flag, option, text, timeout } from '../field.ts';
+import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { collect, limit } from './listing.ts';
 
 const timeoutMs = timeout();
+const streamName = argument('<name>', 'the name of the stream', text);
 
 const missing = (name: string): QuorateError =>
   new QuorateError('NOT_FOUND', `There is no stream '${name}'. 'quorate streams' lists them.`, { name });
@@ -15,6 +18,8 @@ const missing = (name: string): QuorateError =>
 export const streams: readonly Operation[] = [
   operation({
     name: 'streams list',
+    audience: 'applications',
+    reply: replies.list(replies.stream),
     isReading: true,
     summary: 'list the streams, with their states and sizes',
     isDefault: true,
@@ -29,22 +34,60 @@ export const streams: readonly Operation[] = [
   }),
   operation({
     name: 'streams read',
+    audience: 'applications',
+    reply: replies.streamEntry,
     isReading: true,
     summary: 'print the entries of a stream, each behind its offset',
     input: {
-      name: argument('<name>', 'the name of the stream', text),
+      name: streamName,
       after: option('--after <offset>', 'begin behind this entry', text),
+      from: option(
+        '--from <where>',
+        "without --after: 'start' (default), 'oldest' with abandoned attempts, or 'now'",
+        oneOf('start', 'oldest', 'now'),
+      ),
       follow: option('--follow', 'also wait for new entries, until the stream ends or Ctrl-C', flag),
     },
-    async *run(mesh, { name, after, follow = false }, { signal }) {
+    async *run(mesh, { name, after, from, follow = false }, { signal }) {
       const stream = mesh.streams.get(name);
       if (!follow && (await stream.info({ signal })) === undefined) throw missing(name);
-      yield* stream.read({ after, live: follow, signal });
+      yield* stream.read({ after, from, live: follow, signal });
     },
+    resume: { field: 'after', offsetOf: ({ offset }) => offset },
     text: ({ type, offset, value }) => `${paint.dim(offset)} ${type === 'item' ? toJson(value) : `(${type})`}\n`,
   }),
   operation({
+    name: 'streams info',
+    audience: 'applications',
+    reply: replies.streamInfo,
+    isReading: true,
+    summary: 'read the state, size and readers of a stream',
+    input: { name: streamName, timeoutMs },
+    async run(mesh, { name, ...options }, { signal }) {
+      const info = await mesh.streams.get(name).info({ ...options, signal });
+      if (info === undefined) throw missing(name);
+      return info;
+    },
+  }),
+  operation({
+    name: 'streams append',
+    audience: 'applications',
+    reply: replies.offset,
+    summary: 'add an item to a topic, which is created if it does not exist',
+    input: {
+      name: streamName,
+      value: argument('<value>', 'JSON, or plain text', json),
+      keepMs: option('--keep <ms>', 'how long the topic keeps each item (default: 7 days)', wholeFrom(1)),
+      keepBytes: option('--keep-bytes <n>', 'the oldest items are removed beyond this size', wholeFrom(1)),
+    },
+    run: async (mesh, { name, value, ...retention }) => ({
+      offset: await mesh.streams.get(name, retention).append(value),
+    }),
+  }),
+  operation({
     name: 'streams delete',
+    audience: 'applications',
+    reply: replies.deleted,
     summary: 'delete a stream, with the positions of its readers',
     input: {
       name: argument('[name]', 'the name of the stream', text),

@@ -137,6 +137,7 @@ export const supervision: readonly Operation[] = [
 
 export const drain = operation({
   name: 'drain',
+  audience: 'local',
   isAboutNode: true,
   summary: 'move the agents of a node to other nodes',
   input: {},

@@ -4,6 +4,7 @@ import { watchOverview } from '../overview/board.ts';
 
 export const top = operation({
   name: 'top',
+  audience: 'local',
   isReading: true,
   summary: 'show a live overview of the mesh',
   input: {},

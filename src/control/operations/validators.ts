@@ -92,6 +92,7 @@ export const validators: readonly Operation[] = [
   ),
   operation({
     name: 'validators follow',
+    audience: 'local',
     summary: 'choose between two groups of validators; the data of the other one is not carried over',
     input: {
       group: argument('<group>', "the group's id, or its first 8 digits ('quorate doctor' shows them)", text),

@@ -2,12 +2,14 @@
  * Operations on variables. Reading a variable has no side effects. Writing one that the node's application has not
  * defined makes the node adopt the other nodes' definition, until it is withdrawn or the node stops.
  */
+
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
+import { argument, json, type Kind, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
 import {
   describeChange,
@@ -34,6 +36,9 @@ const atOnce = 100;
 
 const name = argument('<name>', 'the name of the variable', text);
 
+/** The command line sends its word, because only the kind of the variable says whether `1` is a number or a choice. */
+const valueOrWord: Kind<Exclude<Value, undefined>> = { schema: json.schema, parse: text.parse };
+
 const writing = {
   timeoutMs: timeout(),
   ifVersion: option('--if-version <n>', 'only if this is the latest agreed version (0: none)', wholeFrom(0)),
@@ -42,6 +47,8 @@ const writing = {
 export const variables: readonly Operation[] = [
   operation({
     name: 'variables list',
+    audience: 'applications',
+    reply: replies.list(replies.variable),
     isReading: true,
     summary: 'list every variable that a live node announces, with its value',
     isDefault: true,
@@ -51,6 +58,8 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables get',
+    audience: 'applications',
+    reply: replies.explainedVariable,
     isReading: true,
     summary: 'print the value; with --json, all details',
     input: { name },
@@ -60,6 +69,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables explain',
+    audience: 'local',
     isReading: true,
     summary: 'explain the value: the share of each contribution, and which ones are ignored',
     input: { name },
@@ -69,6 +79,8 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables watch',
+    audience: 'applications',
+    reply: replies.variableChange,
     isReading: true,
     summary: 'print the value, and then each change, until Ctrl-C',
     input: { name },
@@ -87,10 +99,12 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables set',
+    audience: 'applications',
+    reply: replies.variableWrite,
     summary: 'contribute a value, or change a strong variable; exit code 6 if agents have not acknowledged',
     input: {
       name,
-      value: argument('<value>', 'JSON, or plain text', text),
+      value: argument('<value>', 'JSON, or plain text', valueOrWord),
       ...writing,
       weight: option(
         '--weight <w>',
@@ -111,9 +125,11 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables coordinate',
+    audience: 'applications',
+    reply: replies.variableWrite,
     summary:
       'agree on one value for all nodes (default: the current value); exit code 6 if agents have not acknowledged',
-    input: { name, value: argument('[value]', 'JSON, or plain text', text), ...writing },
+    input: { name, value: argument('[value]', 'JSON, or plain text', valueOrWord), ...writing },
     check: checkValue,
     async run(mesh, { name: wanted, value, ...options }, { signal }): Promise<WriteAnswer> {
       const written = await change(mesh, { name: wanted, value }, (variable, chosen) =>
@@ -126,6 +142,8 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables withdraw',
+    audience: 'applications',
+    reply: replies.withdrawn,
     summary: "withdraw this node's contribution",
     input: { name },
     run: (mesh, { name: wanted }) => withdraw(mesh, wanted),
@@ -241,7 +259,7 @@ function takePart(mesh: Mesh, name: string): { readonly variable: ReturnType<Var
 
 interface Change {
   readonly name: string;
-  readonly value?: string | undefined;
+  readonly value?: Value;
 }
 
 /** Parses the value and writes it with `write`. The value of a choice stays a string even if it looks like a number. */
@@ -251,7 +269,7 @@ async function change(
   write: (variable: ReturnType<Variables['adopt']>, value: Value) => Promise<Write>,
 ): Promise<Write & { readonly name: string; readonly adopted: boolean }> {
   const { variable, adopted } = takePart(mesh, wanted);
-  const value = variable.kind === 'choice' || typed === undefined ? typed : parseJson(typed);
+  const value = variable.kind === 'choice' || typeof typed !== 'string' ? typed : parseJson(typed);
   try {
     return { name: wanted, adopted, ...(await write(variable, value)) };
   } catch (error) {
@@ -263,7 +281,7 @@ async function change(
 
 /** Throws `INVALID_ARGUMENT` for a value that cannot be parsed, before anything is written. */
 function checkValue({ value }: Change): void {
-  if (value !== undefined) parseJson(value);
+  if (typeof value === 'string') parseJson(value);
 }
 
 function outcome({ unacknowledged }: WriteAnswer): 'notInTime' | undefined {

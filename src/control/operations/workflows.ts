@@ -1,11 +1,14 @@
 /** Operations that show and control workflow runs. */
+
 import { userInfo } from 'node:os';
+import * as v from 'valibot';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, flag, json, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
+import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
 import { runPage } from './run-page.ts';
@@ -37,6 +40,8 @@ function userName(): string {
 function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
   return operation({
     name: `workflows ${word}`,
+    audience: 'applications',
+    reply: replies.run,
     summary,
     input: { id, timeoutMs },
     async run({ workflows: all }, { id: wanted, ...options }, { signal }) {
@@ -51,6 +56,8 @@ function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Opera
 export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows list',
+    audience: 'applications',
+    reply: replies.list(replies.run),
     isReading: true,
     summary: 'list the runs, newest first, and what they wait for',
     isDefault: true,
@@ -87,6 +94,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows show',
+    audience: 'applications',
+    reply: replies.runWithHistory,
     isReading: true,
     summary: 'show a run with its history',
     input: { id, last: option('--last <n>', 'only the last n events', wholeFrom(1)), timeoutMs },
@@ -100,7 +109,29 @@ export const workflows: readonly Operation[] = [
       describeRun(run, reader) + run.history.map((event) => describeEvent(event, run.startedAt, reader)).join(''),
   }),
   operation({
+    name: 'workflows status',
+    audience: 'applications',
+    reply: replies.run,
+    isReading: true,
+    summary: 'read the state of a run, and what it waits for',
+    input: { id, timeoutMs },
+    run: (mesh, { id: wanted, ...options }, { signal }) => mesh.workflows.get(wanted).status({ ...options, signal }),
+  }),
+  operation({
+    name: 'workflows watch',
+    audience: 'applications',
+    reply: replies.run,
+    isReading: true,
+    summary: 'read the state of a run, and then each change until it ends',
+    input: { id },
+    async *run(mesh, { id: wanted }, { signal }) {
+      yield* mesh.workflows.get(wanted).watch({ signal });
+    },
+  }),
+  operation({
     name: 'workflows steps',
+    audience: 'applications',
+    reply: replies.list(replies.step),
     isReading: true,
     summary: 'list the steps of a run with their times, results and errors',
     input: {
@@ -119,6 +150,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows input',
+    audience: 'applications',
+    reply: replies.runInput,
     isReading: true,
     summary: 'print the input of a run, up to 16 MiB',
     input: { id, timeoutMs },
@@ -131,6 +164,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows result',
+    audience: 'applications',
+    reply: replies.result,
     isReading: true,
     summary: 'wait for a run to end, and print its whole result',
     input: { id, timeoutMs: timeout('none') },
@@ -141,6 +176,9 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows start',
+    audience: 'applications',
+    reply: replies.startedRun,
+    repeatable: (asked, chosen) => ({ id: chosen, ...asked }),
     summary: 'start a run on a node that defines the workflow',
     largeField: 'input',
     input: {
@@ -162,13 +200,18 @@ export const workflows: readonly Operation[] = [
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows rerun',
+    audience: 'applications',
+    reply: replies.run,
     summary: 'start a new run that reuses the early steps of one that has ended or is stuck',
     input: {
       id,
-      from: option(
-        '--from <step>',
-        'the name or number of the first step to run again (default: the one that failed)',
-        text,
+      from: overHttp(
+        option(
+          '--from <step>',
+          'the name or number of the first step to run again (default: the one that failed)',
+          text,
+        ),
+        { schema: v.optional(v.union([text.schema, v.pipe(wholeFrom(1).schema, v.transform(String))])) },
       ),
       as: option('--as <id>', 'the id of the new run', text),
       timeoutMs,
@@ -182,6 +225,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows delete',
+    audience: 'applications',
+    reply: v.object({ deleted: replies.whole, kept: replies.whole }),
     summary: 'delete runs that have ended, and free their space',
     input: {
       ids: argument('[ids...]', 'the ids of the runs', words),
@@ -203,6 +248,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows signal',
+    audience: 'applications',
+    reply: replies.run,
     summary: 'send an event to a run',
     largeField: 'value',
     input: {
@@ -220,6 +267,8 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows approve',
+    audience: 'applications',
+    reply: replies.run,
     summary: 'approve or reject a request of a run',
     input: {
       id,
@@ -229,7 +278,10 @@ export const workflows: readonly Operation[] = [
         text,
       ),
       reject: option('--reject', 'reject instead of approving', flag),
-      by: option('--by <name>', 'who decides (default: your user name)', text, userName),
+      by: overHttp(option('--by <name>', 'who decides (default: your user name)', text, userName), {
+        help: 'who decides',
+        schema: v.optional(text.schema, 'an HTTP client'),
+      }),
       note: option('--note <text>', 'the reason for the decision', text),
       timeoutMs,
     },

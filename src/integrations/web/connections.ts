@@ -9,14 +9,14 @@ import { subnetOf } from '../../base/identity/subnet.ts';
 import { SlicedSocket } from './sliced-socket.ts';
 
 /** An estimate. A node has few HTTP clients, and each connection uses a file descriptor that the mesh may need. */
-const maxConnections = 256;
+const fewConnections = 256;
 /** The maximum number of unanswered requests on a connection. Few clients pipeline requests at all. */
 const maxWaiting = 8;
 /** A body may arrive in this many chunks, plus one for every `pieceBytes`. Ordinary packets are larger than that. */
 const freePieces = 64;
 const pieceBytes = 256;
 
-export function limitedServer(clientTimeoutMs: number): Server {
+export function limitedServer(clientTimeoutMs: number, maxConnections: number = fewConnections): Server {
   const times = {
     headersTimeout: clientTimeoutMs,
     requestTimeout: clientTimeoutMs,
@@ -24,6 +24,7 @@ export function limitedServer(clientTimeoutMs: number): Server {
   };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
   const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
+  server.places.most = maxConnections;
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
 
   const waiting = new WeakMap<Socket, number>();
@@ -53,13 +54,13 @@ export function limitedServer(clientTimeoutMs: number): Server {
 }
 
 class LimitedServer extends Server {
-  readonly #places = new Places();
+  readonly places = new Places();
 
   /** Counts each new connection, and wraps it. The `connection` event of an HTTP server accepts any `Duplex`. */
   override emit(event: string, ...args: unknown[]): boolean {
     if (event !== 'connection') return super.emit(event, ...args);
     const socket = args[0] as Socket;
-    this.#places.take(socket);
+    this.places.take(socket);
     return super.emit(event, new SlicedSocket(socket));
   }
 }
@@ -76,6 +77,7 @@ class LimitedRequest extends IncomingMessage {
 }
 
 class Places {
+  most = fewConnections;
   /** The connections of each address, oldest first. */
   readonly #byAddress = new Map<string, Set<Socket>>();
   #taken = 0;
@@ -85,7 +87,7 @@ class Places {
     this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Set()).add(socket));
     this.#taken += 1;
     socket.once('close', () => this.#leave(address, socket));
-    if (this.#taken > maxConnections) this.#makeRoom();
+    if (this.#taken > this.most) this.#makeRoom();
   }
 
   #makeRoom(): void {

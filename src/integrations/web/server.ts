@@ -20,6 +20,11 @@ export interface Route {
   readonly answer: Answer;
   /** Whether the route can be used without the token. */
   readonly isOpen?: boolean;
+  /**
+   * Whether the route checks a token of its own before it reads the body, and bounds that. It gets every request, from
+   * any host name and origin, with the body as a stream.
+   */
+  readonly guardsItself?: boolean;
 }
 
 export interface WebOptions {
@@ -33,6 +38,8 @@ export interface WebOptions {
   readonly token?: string | undefined;
   /** Default: 64 KiB. */
   readonly maxBodyBytes?: number;
+  /** Default 256. */
+  readonly maxConnections?: number | undefined;
   /** How long a client may take to send a request, or to read a response. Default: 30 s. */
   readonly clientTimeoutMs?: number;
 }
@@ -50,7 +57,7 @@ export async function serveWeb(options: WebOptions): Promise<WebServer> {
   // Loaded when used: importing node:http would slow down the start of every command.
   const { limitedServer } = await import('./connections.ts');
   const { port, host = '127.0.0.1', clientTimeoutMs = 30_000 } = options;
-  const server = limitedServer(clientTimeoutMs);
+  const server = limitedServer(clientTimeoutMs, options.maxConnections);
   server.on('request', (incoming, outgoing) => {
     if (incoming.socket.destroyed) return;
     // A client may disconnect at any time, or send a request that is not valid.
@@ -99,6 +106,9 @@ async function serve(options: WebOptions, incoming: IncomingMessage, outgoing: S
 
 async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: ServerResponse): Promise<Response> {
   const { host = '127.0.0.1', routes, token, maxBodyBytes = 65_536 } = options;
+  const address = new URL((incoming.url ?? '/').replace(/^\/+/, '/'), 'http://localhost');
+  const route = routeTo(address.pathname, routes);
+  if (route?.guardsItself === true) return handOver(route, address, incoming, outgoing);
   const { origin, authorization = '' } = incoming.headers;
   const isFromBrowser = browserHeaders.some((name) => incoming.headers[name] !== undefined);
   const asked = incoming.headers.host;
@@ -107,15 +117,38 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
     return refusal(403, `The host name ${printableHost(asked)} is not allowed. Use an IP address.`);
   if (origin !== undefined && originHost(origin) !== asked)
     return refusal(403, 'Requests from pages of other origins are not allowed.');
-  const address = new URL((incoming.url ?? '/').replace(/^\/+/, '/'), 'http://localhost');
-  const route = routeTo(address.pathname, routes);
   if (token !== undefined && route?.isOpen !== true && !hasToken(authorization, token)) {
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
   }
   if (route === undefined) return refusal(404, `Not found. Available paths: ${Object.keys(routes).join(', ')}`);
   const body = await bodyOf(incoming, maxBodyBytes);
   if (body === undefined) return refusal(413, `The request body is too large: the limit is ${maxBodyBytes} bytes.`);
-  return route.answer(requestOf(address, body, incoming, outgoing));
+  return route.answer(requestOf(address, body.length > 0 ? new Uint8Array(body) : null, incoming, outgoing));
+}
+
+/** How much is read of a body that its route has refused: of a stranger, and of a client with the token. */
+const maxSkipped = { stranger: 512 * 1024, client: 512 * 1024 * 1024 };
+
+async function handOver(
+  route: Route,
+  address: URL,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+): Promise<Response> {
+  const chunks = incoming[Symbol.asyncIterator]() as AsyncIterableIterator<Buffer>;
+  const hasBody = incoming.method !== 'GET' && incoming.method !== 'HEAD';
+  const response = await route.answer(
+    requestOf(address, hasBody ? ReadableStream.from(chunks) : null, incoming, outgoing),
+  );
+  // Many clients read the response only after they have sent everything.
+  let left = response.status === 401 ? maxSkipped.stranger : maxSkipped.client;
+  while (left > 0) {
+    const { done, value } = await chunks.next();
+    if (done) return response;
+    left -= value.length;
+  }
+  outgoing.setHeader('connection', 'close');
+  return response;
 }
 
 const refusal = (status: number, text: string): Response => new Response(`${text}\n`, { status });
@@ -169,7 +202,12 @@ async function bodyOf(incoming: IncomingMessage, maxBytes: number): Promise<Buff
   return size <= maxBytes ? Buffer.concat(chunks) : undefined;
 }
 
-function requestOf(address: URL, body: Buffer, incoming: IncomingMessage, outgoing: ServerResponse): Request {
+function requestOf(
+  address: URL,
+  body: Uint8Array<ArrayBuffer> | ReadableStream | null,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+): Request {
   const { method = 'GET', headers } = incoming;
   const gone = new AbortController();
   outgoing.once('close', () => {
@@ -180,6 +218,7 @@ function requestOf(address: URL, body: Buffer, incoming: IncomingMessage, outgoi
     method,
     headers: pairs as [string, string][],
     signal: gone.signal,
-    ...(body.length > 0 && { body: new Uint8Array(body) }),
+    body,
+    duplex: 'half',
   });
 }

@@ -40,13 +40,16 @@ export const anyPlace: Kind<Place> = {
 };
 
 /** The routes that one flag enables. Without a token, they are all public. */
-export interface Site extends Pick<WebOptions, 'routes' | 'token'> {
+export interface Site extends Pick<WebOptions, 'routes' | 'token' | 'maxConnections'> {
   readonly at: Place;
   /** The path of the page to open in a browser. */
   readonly page?: string;
+  /** The path of the HTTP API, and the file or variable that has its token. */
+  readonly api?: { readonly path: string; readonly tokenIn: string };
 }
 
 export interface SiteServer extends WebServer {
+  readonly api: Site['api'] | undefined;
   /** The address of the page that it serves, if it serves one. */
   readonly page: string | undefined;
   /** The path to show the user for monitoring tools. */
@@ -63,9 +66,10 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
       const token = together.find((site) => site.token !== undefined)?.token;
       const [{ at }] = together as [Site];
       const page = together.find((site) => site.page !== undefined)?.page;
-      const server = await serveWeb({ ...at, routes, token });
+      const { api, maxConnections } = together.find((site) => site.api !== undefined) ?? {};
+      const server = await serveWeb({ ...at, routes, token, maxConnections });
       const path = '/metrics' in routes ? '/metrics' : '/readyz';
-      servers.push({ ...server, path, page: page && `${server.address}${page}` });
+      servers.push({ ...server, api, path, page: page && `${server.address}${page}` });
     }
     return servers;
   } catch (error) {

@@ -1,0 +1,218 @@
+/** The HTTP API: checks a request, and runs its operation. */
+import { QuorateError, stopped } from '../../base/errors.ts';
+import { realClock } from '../../base/runtime/clock.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { type Facts, gatherFacts } from '../../control/facts.ts';
+import type { Fields, Input, Operation } from '../../control/operation.ts';
+import type { Mesh } from '../../index.ts';
+import { hasToken, readText } from '../web/requests.ts';
+import { IdempotencyKeys } from './idempotency.ts';
+import { Limits, type Place } from './limits.ts';
+import { type HttpOptions, type Settings, settingsOf } from './options.ts';
+import { type Problem, problemOf, problemResponse, refusal } from './problems.ts';
+import { type Replies, singleResponse, streamedResponse } from './replies.ts';
+import { checkMethod, inputOfBody, inputOfQuery, operationAt, withFields } from './routes.ts';
+import { writeValue } from './values.ts';
+
+/**
+ * Returns a `fetch` handler that serves the mesh below `/v1/`, after any prefix. `GET /v1/openapi.json` describes all
+ * routes. Throws `INVALID_ARGUMENT` for invalid options. The handler itself never rejects.
+ *
+ * @example
+ * const answer = httpHandler(mesh, { token });
+ * app.all('/mesh/*', (context) => answer(context.req.raw));
+ */
+export function httpHandler<Custom, Services>(
+  mesh: Mesh<Custom, Services>,
+  options: HttpOptions,
+): (request: Request) => Promise<Response> {
+  const settings = settingsOf(options);
+  const api = new Api(mesh as unknown as Mesh, settings); // The application's own types are irrelevant here.
+  return async (request) => {
+    const origin = settings.origins.find((allowed) => allowed === request.headers.get('origin'));
+    const response =
+      origin !== undefined && request.method === 'OPTIONS'
+        ? new Response(null, { status: 204, headers: preflight })
+        : await api.answer(request).catch((error) => problemResponse(problemOf(error)));
+    const { headers } = response;
+    headers.set('cache-control', 'no-store');
+    headers.set('x-content-type-options', 'nosniff');
+    if (origin !== undefined) {
+      headers.set('access-control-allow-origin', origin);
+      headers.set('access-control-expose-headers', 'retry-after, idempotency-replayed');
+    }
+    return response;
+  };
+}
+
+const preflight = {
+  'access-control-allow-methods': 'GET, POST',
+  'access-control-allow-headers': 'authorization, content-type, idempotency-key, last-event-id',
+  'access-control-max-age': '600',
+};
+
+/** An operation whose `timeoutMs` is the longest allowed gets to fail with its own error. */
+const graceMs = 250;
+
+class Api {
+  readonly #mesh: Mesh;
+  readonly #settings: Settings;
+  readonly #limits: Limits;
+  /** By whether they are kept in the zone, where a hybrid node has them without its link. */
+  readonly #keys = new Map<boolean, IdempotencyKeys>();
+  #facts: Facts | undefined;
+
+  constructor(mesh: Mesh, settings: Settings) {
+    this.#mesh = mesh;
+    this.#settings = settings;
+    this.#limits = new Limits(settings);
+  }
+
+  async answer(request: Request): Promise<Response> {
+    const { token, admin } = this.#settings;
+    if (!hasToken(request.headers.get('authorization'), token)) {
+      throw refusal(401, 'NOT_PERMITTED', 'Send the token of this API: Authorization: Bearer …', { reason: 'token' });
+    }
+    const url = new URL(request.url);
+    const [, prefix = '', path = ''] = /^(.*)\/v1\/(.*?)\/?$/.exec(url.pathname) ?? [];
+    const place = this.#limits.enter();
+    let operation: Operation | undefined;
+    const describe = (error: unknown): Problem =>
+      problemOf(error, (text) => withFields(text, operation ?? { input: {} }));
+    try {
+      if (path === 'openapi.json') {
+        checkMethod(request.method, ['GET']);
+        const { openApiDocument } = await import('./openapi.ts');
+        place.leave();
+        return Response.json(openApiDocument(prefix, admin));
+      }
+      operation = operationAt(path, request.method, admin);
+      const input = await this.#inputOf(request, url, operation, place);
+      return await this.#respond(request, { operation, input, place, describe });
+    } catch (error) {
+      place.leave();
+      return problemResponse(describe(error));
+    }
+  }
+
+  async #inputOf(request: Request, url: URL, operation: Operation, place: Place): Promise<Input<Fields>> {
+    const { maxBodyBytes, maxWaitMs } = this.#settings;
+    if (request.method === 'POST' && url.search !== '') {
+      throw refusal(400, 'INVALID_ARGUMENT', 'A POST takes its fields as a JSON body, and no query.');
+    }
+    const input =
+      request.method === 'GET'
+        ? inputOfQuery(operation, url.searchParams)
+        : inputOfBody(operation, await readText(request, maxBodyBytes, place.take));
+    if (!operation.isStreamed && Number(input['timeoutMs']) > maxWaitMs) {
+      const why = `must be at most ${maxWaitMs}`;
+      throw refusal(400, 'INVALID_ARGUMENT', `timeoutMs ${why}. To wait longer, ask again.`, {
+        fields: { timeoutMs: why },
+      });
+    }
+    const offset = request.headers.get('last-event-id');
+    return operation.resume && offset ? { ...input, [operation.resume.field]: offset } : input;
+  }
+
+  async #respond(request: Request, { operation, input, place, describe }: Asked): Promise<Response> {
+    const { maxWaitMs, heartbeatMs } = this.#settings;
+    const key = operation.isReading ? undefined : keyOf(request);
+    const over = new AbortController();
+    const run = (given: Input<Fields>): Replies => this.#run(operation, given, over.signal);
+    let isReplay = false;
+    const onReplay = (): void => {
+      isReplay = true;
+    };
+    const replies =
+      key === undefined ? run(input) : this.#keysFor(input).once({ key, operation, input, run, describe, onReplay });
+    const end = (): void => {
+      request.signal.removeEventListener('abort', end);
+      over.abort(new QuorateError('UNKNOWN_OUTCOME', 'The client has left.', { reason: 'cancelled' }));
+      ignorePromise(replies.return()); // The request has ended, so there is nobody to tell of a failure.
+      place.leave();
+    };
+    // With a key, the work goes on when the client leaves, so that its repeat finds the answer.
+    if (key === undefined || operation.isStreamed) {
+      request.signal.throwIfAborted();
+      request.signal.addEventListener('abort', end);
+    }
+    let response: Response;
+    try {
+      if (operation.isStreamed) {
+        const accept = request.headers.get('accept') ?? '';
+        response = await streamedResponse(replies, { accept, heartbeatMs, describe, end });
+      } else {
+        const deadline = realClock.after(maxWaitMs + graceMs, () => over.abort(tooLate(operation, maxWaitMs)));
+        response = await singleResponse(replies).finally(() => deadline.cancel());
+        end();
+      }
+    } catch (error) {
+      end();
+      response = problemResponse(describe(error));
+    }
+    if (isReplay) response.headers.set('idempotency-replayed', 'true');
+    return response;
+  }
+
+  async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal): Replies {
+    const facts = (): Facts => {
+      this.#facts ??= gatherFacts(this.#mesh, {});
+      return this.#facts;
+    };
+    // Gathering begins with the first operation that asks, as most handlers never need it.
+    const answers = operation.run(this.#mesh, input, {
+      signal,
+      get facts() {
+        return facts();
+      },
+    });
+    // An operation that ignores its signal must not keep the request open.
+    if (answers instanceof Promise) {
+      const answer = await untilAborted(answers, signal);
+      yield answer === undefined ? {} : { json: writeValue(answer) };
+      return;
+    }
+    try {
+      for (;;) {
+        const { done, value } = await untilAborted(answers.next(), signal);
+        if (done) break;
+        yield { json: writeValue(value), offset: operation.resume?.offsetOf(value) };
+      }
+    } finally {
+      ignorePromise(answers.return());
+    }
+    // Loops end quietly when they are aborted or the mesh stops. A client must not take that for their end.
+    signal.throwIfAborted();
+    if (operation.isReading && this.#mesh.status().state !== 'running') throw stopped();
+  }
+
+  #keysFor({ scope }: Input<Fields>): IdempotencyKeys {
+    const isOfZone = scope === 'zone';
+    const keys = this.#keys.get(isOfZone) ?? new IdempotencyKeys(this.#mesh, isOfZone, this.#settings);
+    this.#keys.set(isOfZone, keys);
+    return keys;
+  }
+}
+
+interface Asked {
+  readonly operation: Operation;
+  readonly input: Input<Fields>;
+  readonly place: Place;
+  describe(error: unknown): Problem;
+}
+
+function keyOf({ headers }: Request): string | undefined {
+  // The standard has the key in quotes, and most clients send it without.
+  const key = headers.get('idempotency-key')?.replace(/^"(.*)"$/, '$1');
+  if (key === undefined || (key !== '' && key.length <= 256)) return key;
+  throw refusal(400, 'INVALID_ARGUMENT', 'An Idempotency-Key has 1 to 256 characters. Use a random UUID.');
+}
+
+function tooLate({ isReading }: Operation, afterMs: number): QuorateError {
+  const [code, next] = isReading
+    ? (['TIMED_OUT', 'Ask again.'] as const)
+    : (['UNKNOWN_OUTCOME', 'The operation may have had its effect.'] as const);
+  const message = `There was no reply within ${afterMs} ms, the longest wait of this API. ${next}`;
+  return new QuorateError(code, message, { reason: 'deadline', afterMs });
+}

@@ -1,0 +1,187 @@
+/**
+ * Runs a request with an `Idempotency-Key` at most once in the whole mesh, and answers its repeats.
+ *
+ * A record is stored before the operation runs, and gets the replies afterwards. A lock is held in between. So a record
+ * without replies whose lock is free belongs to a request that was cut off, and that may or may not have had its
+ * effect. It runs again only if the operation is `repeatable`.
+ */
+import { createHash, randomUUID } from 'node:crypto';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Fields, Input, Operation } from '../../control/operation.ts';
+import type { Lock, Mesh, StrongMap } from '../../index.ts';
+import type { Settings } from './options.ts';
+import { type Problem, Refusal, refusal } from './problems.ts';
+import type { Replies, Reply } from './replies.ts';
+import { isFields, tagged } from './values.ts';
+
+interface KeyRecord {
+  /** The hash of the operation and its input. */
+  readonly request: string;
+  /** What `repeatable` gets. It is random, so that a key that has expired names a new task or run. */
+  readonly id: string;
+  /** `unused`: the operation was refused before it had any effect. */
+  readonly state: 'begun' | 'unused' | 'answered';
+  readonly replies?: readonly Reply[];
+  readonly problem?: Problem | undefined;
+}
+
+export interface KeyedRequest {
+  readonly key: string;
+  readonly operation: Operation;
+  readonly input: Input<Fields>;
+  run(input: Input<Fields>): Replies;
+  describe(error: unknown): Problem;
+  onReplay(): void;
+}
+
+const recordsName = 'quorate/http/keys';
+/** Its keys are the time of expiry and the key of the record, so the first ones are those to delete. */
+const expiriesName = 'quorate/http/expiries';
+const sweepEveryMs = 60_000;
+const deletedAtOnce = 100;
+/** No entry can hold more. */
+const maxStoredCharacters = 64 * 1024 * 1024;
+
+const hashOf = (text: string): string => createHash('sha256').update(text).digest('base64url');
+const sorted = (_name: string, json: unknown): unknown =>
+  isFields(json) ? Object.fromEntries(Object.entries(json).sort(([a], [b]) => (a < b ? -1 : 1))) : json;
+
+const inFlight = (): Refusal =>
+  refusal(409, 'CONFLICT', 'A request with this Idempotency-Key is in progress. Ask again to get its answer.', {
+    reason: 'in-flight',
+    retryAfterMs: 1_000,
+  });
+
+/** Returns what a failure says about the effect. After `NO_QUORUM`, an earlier step of the operation may have had one. */
+function stateAfter({ code, status }: Problem): KeyRecord['state'] {
+  const isRefused = ['NOT_DELIVERED', 'REJECTED', 'NO_MATCH', 'RATE_LIMITED', 'LIMIT_EXCEEDED'].includes(code);
+  if (isRefused || (code === 'TIMED_OUT' && status === 409)) return 'unused';
+  return status < 500 ? 'answered' : 'begun';
+}
+
+export class IdempotencyKeys {
+  readonly #mesh: Mesh;
+  readonly #scope: { readonly scope?: 'zone' };
+  readonly #settings: Settings;
+  readonly #records: StrongMap<KeyRecord>;
+  readonly #expiries: StrongMap<null>;
+  #sweeper: NodeJS.Timeout | undefined;
+
+  constructor(mesh: Mesh, isOfZone: boolean, settings: Settings) {
+    this.#mesh = mesh;
+    this.#scope = isOfZone ? { scope: 'zone' } : {};
+    this.#settings = settings;
+    this.#records = mesh.coordination.map(recordsName, this.#scope);
+    this.#expiries = mesh.coordination.map(expiriesName, this.#scope);
+    this.#sweepLater();
+    mesh.on('stopped', () => clearTimeout(this.#sweeper));
+  }
+
+  async *once(asked: KeyedRequest): Replies {
+    const { operation, input } = asked;
+    const key = hashOf(asked.key);
+    const { timeoutMs: _, ...essence } = input;
+    const request = hashOf(JSON.stringify([operation.name, tagged(essence)], sorted));
+    const seen = await this.#records.get(key);
+    if (seen !== undefined && seen.value.request !== request) {
+      const detail = 'This Idempotency-Key was used for another request. Use a new key for each request.';
+      throw refusal(422, 'ALREADY_EXISTS', detail, { reason: 'key-reused' });
+    }
+    if (seen?.value.state === 'answered') {
+      asked.onReplay();
+      yield* seen.value.replies ?? [];
+      if (seen.value.problem !== undefined) throw new Refusal(seen.value.problem);
+      return;
+    }
+    const lock = await this.#lock(key);
+    try {
+      const record: KeyRecord = { request, id: seen?.value.id ?? randomUUID(), state: 'begun' };
+      if (seen === undefined) {
+        await this.#expiries.set(`${String(Date.now() + this.#settings.keepKeysMs).padStart(16, '0')} ${key}`, null);
+      }
+      // This fails if the former holder of the lock has changed the record since it was read.
+      const { ok, version } = await this.#records.compareAndSet(key, seen?.version ?? 0, record);
+      if (!ok) throw inFlight();
+      const repeatable = operation.repeatable?.(input, record.id);
+      if (seen?.value.state === 'begun' && repeatable === undefined) {
+        const detail =
+          'The first request with this Idempotency-Key ended without a stored answer, and may have had its effect. Find out whether it did, and use a new key to try again.';
+        throw refusal(504, 'UNKNOWN_OUTCOME', detail, { reason: 'interrupted' });
+      }
+      yield* this.#recording(asked, repeatable ?? input, (outcome) =>
+        this.#records.set(key, { ...record, ...outcome }, { ifVersion: version }),
+      );
+    } finally {
+      await lock.release().catch((error) => this.#report('The lock of an Idempotency-Key was not released', error));
+    }
+  }
+
+  async #lock(key: string): Promise<Lock> {
+    try {
+      return await this.#mesh.coordination.lock(`${recordsName}/${key}`, { ...this.#scope, wait: false });
+    } catch (error) {
+      throw isQuorateError(error, 'TIMED_OUT') && 'holder' in error.data ? inFlight() : error;
+    }
+  }
+
+  async *#recording(
+    asked: KeyedRequest,
+    input: Input<Fields>,
+    store: (outcome: Partial<KeyRecord>) => Promise<unknown>,
+  ): Replies {
+    const replies: Reply[] = [];
+    let characters = 0;
+    let problem: Problem | undefined;
+    try {
+      for await (const reply of asked.run(input)) {
+        characters += reply.json?.length ?? 1;
+        if (characters <= maxStoredCharacters) replies.push(reply);
+        yield reply;
+      }
+    } catch (error) {
+      problem = asked.describe(error);
+    }
+    const state = problem === undefined ? 'answered' : stateAfter(problem);
+    const notStored = (why: unknown): void =>
+      this.#report(`The answer to '${asked.operation.name}' was not stored for its Idempotency-Key`, why);
+    // The client gets the answer even if it cannot be stored. Only a repeat then finds the outcome unknown.
+    if (characters > maxStoredCharacters) notStored('it has more than 64 MiB');
+    else if (state === 'answered') await store({ state, replies, problem }).catch(notStored);
+    else if (state === 'unused' && replies.length === 0) await store({ state }).catch(notStored);
+    if (problem !== undefined) throw new Refusal(problem);
+  }
+
+  #sweepLater(): void {
+    this.#sweeper = setTimeout(
+      async () => {
+        await this.#sweep().catch((error) => this.#report('Expired idempotency keys were not deleted', error));
+        if (this.#isRunning) this.#sweepLater();
+      },
+      Math.min(sweepEveryMs, this.#settings.keepKeysMs),
+    ).unref();
+  }
+
+  /** Deletes the expired records of all nodes. */
+  async #sweep(): Promise<void> {
+    let due: string[] = [];
+    const remove = async (entry: string): Promise<void> => {
+      await this.#records.delete(entry.slice(entry.indexOf(' ') + 1));
+      await this.#expiries.delete(entry);
+    };
+    for await (const { key } of this.#expiries.entries()) {
+      if (!(Number.parseInt(key, 10) <= Date.now())) break;
+      if (due.push(key) < deletedAtOnce) continue;
+      await Promise.all(due.map(remove));
+      due = [];
+    }
+    await Promise.all(due.map(remove));
+  }
+
+  get #isRunning(): boolean {
+    return this.#mesh.status().state === 'running';
+  }
+
+  #report(what: string, cause: unknown): void {
+    if (this.#isRunning) this.#settings.onError(new Error(`${what}: ${messageOf(cause)}`, { cause }));
+  }
+}

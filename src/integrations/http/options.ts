@@ -1,0 +1,70 @@
+/** The options of `httpHandler`, and their defaults. */
+import * as v from 'valibot';
+import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { milliseconds, wholeFrom } from '../../control/field.ts';
+
+export interface HttpOptions {
+  /** The secret that every request must send as `Authorization: Bearer …`. It has at least 16 characters. */
+  readonly token: string;
+  /** Whether clients may also administer the mesh, for example change its validators. Default false. */
+  readonly admin?: boolean | undefined;
+  /** The origins whose pages may use the API, such as `https://app.example`. Default: none. */
+  readonly origins?: readonly string[] | undefined;
+  /** The largest request body. All bodies in progress may have four times this size. Default: 128 MiB. */
+  readonly maxBodyBytes?: number | undefined;
+  /** How many requests may be in progress, including open streams. Default 1,024. */
+  readonly maxRequests?: number | undefined;
+  /** How many requests may begin in a second. Default 5,000. */
+  readonly requestsPerSecond?: number | undefined;
+  /** The longest wait for a reply that is not streamed. Default: 10 minutes. */
+  readonly maxWaitMs?: number | undefined;
+  /** How often a quiet stream sends a heartbeat. Default 15,000. */
+  readonly heartbeatMs?: number | undefined;
+  /** How long an `Idempotency-Key` is kept after its first use. Default: 24 hours. */
+  readonly keepKeysMs?: number | undefined;
+  /** Receives the errors that no client is told, such as a reply that was not stored. Default: a process warning. */
+  readonly onError?: ((error: Error) => void) | undefined;
+}
+
+export type Settings = { readonly [Name in keyof HttpOptions]-?: Exclude<HttpOptions[Name], undefined> };
+
+const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
+const anOrigin = 'must be origins such as https://app.example, without a path';
+const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional(wholeFrom(1).schema, fallback);
+const warn: Settings['onError'] = (error) => process.emitWarning(error);
+
+const entries = {
+  token: v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret)),
+  admin: v.optional(v.boolean('must be true or false'), false),
+  origins: v.optional(
+    v.array(
+      v.pipe(
+        v.string(anOrigin),
+        v.check((origin) => URL.parse(origin)?.origin === origin, anOrigin),
+      ),
+      anOrigin,
+    ),
+    [],
+  ),
+  maxBodyBytes: count(128 * 1024 * 1024),
+  maxRequests: count(1_024),
+  requestsPerSecond: count(5_000),
+  maxWaitMs: v.optional(milliseconds.schema, 600_000),
+  heartbeatMs: v.optional(milliseconds.schema, 15_000),
+  keepKeysMs: count(24 * 3_600_000),
+  onError: v.optional(v.function('must be a function'), () => warn as () => void),
+} satisfies Record<keyof HttpOptions, unknown>;
+const names = Object.fromEntries(Object.keys(entries).map((name) => [name, true])) as OptionNames<HttpOptions>;
+
+/** Throws `INVALID_ARGUMENT`. The message never contains the token. */
+export function settingsOf(options: HttpOptions): Settings {
+  refuseUnknown('httpHandler', options, names);
+  const parsed = v.safeParse(v.object(entries), { ...options, token: options?.token });
+  if (parsed.success) return parsed.output;
+  const problems = parsed.issues.map((issue) => [v.getDotPath(issue), issue.message]);
+  const list = problems.map((problem) => problem.join(' ')).join('; ');
+  throw new QuorateError('INVALID_ARGUMENT', `The options of the HTTP API are not valid: ${list}.`, {
+    fields: Object.fromEntries(problems),
+  });
+}

@@ -1,0 +1,109 @@
+/** The routes of the table of operations, and the input of a request. */
+import * as v from 'valibot';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import type { Field } from '../../control/field.ts';
+import { checkInput, type Fields, type Input, type Operation } from '../../control/operation.ts';
+import { operationsByHeading } from '../../control/operations.ts';
+import { refusal } from './problems.ts';
+import { isFields, readValue } from './values.ts';
+
+const forHttp = (operation: Operation): Operation => ({
+  ...operation,
+  input: Object.fromEntries(
+    Object.entries(operation.input).map(([name, field]) => [name, { ...field, ...field.http }]),
+  ),
+});
+
+/** The operations that can be served, by their paths below `/v1/`. */
+const routes: ReadonlyMap<string, Operation> = new Map(
+  Object.values(operationsByHeading)
+    .flat()
+    .filter(({ audience }) => audience !== 'local')
+    .map((operation) => [(operation.route ?? operation.name).replaceAll(' ', '/'), forHttp(operation)]),
+);
+
+export const servedRoutes = (admin: boolean): (readonly [path: string, operation: Operation])[] =>
+  [...routes].filter(([, { audience }]) => admin || audience === 'applications');
+
+/** Returns the operation of a request, or throws the refusal. */
+export function operationAt(path: string, method: string, admin: boolean): Operation {
+  const operation = routes.get(path);
+  if (operation === undefined) {
+    const meant = didYouMean(
+      path,
+      servedRoutes(admin).map(([known]) => known),
+    );
+    throw refusal(404, 'NOT_FOUND', `There is no such route${meant}. /v1/openapi.json lists all.`, { reason: 'route' });
+  }
+  if (!admin && operation.audience !== 'applications') {
+    const detail = `/v1/${path} is for administration. Allow it with --http-admin, or with the option admin.`;
+    throw refusal(403, 'NOT_PERMITTED', detail, { reason: 'administration' });
+  }
+  checkMethod(method, operation.isReading ? ['GET', 'POST'] : ['POST']);
+  return operation;
+}
+
+export function checkMethod(method: string, allowed: readonly string[]): void {
+  if (allowed.includes(method)) return;
+  throw refusal(405, 'INVALID_ARGUMENT', `This route takes ${allowed.join(' or ')}.`, { allow: allowed.join(', ') });
+}
+
+const fieldOf = ({ input }: Operation, name: string): Field | undefined =>
+  Object.hasOwn(input, name) ? input[name] : undefined;
+
+/** Reads a JSON body. Throws `INVALID_ARGUMENT`. */
+export function inputOfBody(operation: Operation, text: string): Input<Fields> {
+  const body = text.trim() === '' ? {} : readValue(text);
+  if (!isFields(body)) throw refusal(400, 'INVALID_ARGUMENT', 'The body must be a JSON object with the fields.');
+  // Many languages write null for a field that is not set.
+  const isUnset = ([name, value]: [string, unknown]): boolean =>
+    value === null && !v.is(fieldOf(operation, name)?.schema ?? v.null(), null);
+  return checked(
+    operation,
+    Object.entries(body).filter((entry) => !isUnset(entry)),
+  );
+}
+
+/** Reads a query. A parameter is text if its field takes that, else JSON, else one of a list. */
+export function inputOfQuery(operation: Operation, query: URLSearchParams): Input<Fields> {
+  const entries = [...new Set(query.keys())].map((name): [string, unknown] => {
+    const all = query.getAll(name);
+    const [text = ''] = all;
+    const schema = fieldOf(operation, name)?.schema ?? v.any();
+    if (all.length > 1) return [name, all];
+    if (v.is(schema, text)) return [name, text];
+    return [name, [jsonIn(text), all].find((value) => v.is(schema, value)) ?? text];
+  });
+  return checked(operation, entries);
+}
+
+function jsonIn(text: string): unknown {
+  try {
+    return readValue(text);
+  } catch (error) {
+    if (isQuorateError(error, 'INVALID_ARGUMENT')) return text; // The schema then says what the field takes.
+    throw error;
+  }
+}
+
+function checked(operation: Operation, entries: readonly [string, unknown][]): Input<Fields> {
+  const given = Object.fromEntries(entries);
+  const names = Object.keys(operation.input);
+  const unknown = entries.find(([name]) => !names.includes(name))?.[0].slice(0, 100);
+  const missing = names.find((name) => operation.input[name]?.isRequired && !Object.hasOwn(given, name));
+  const wrong = unknown ?? missing;
+  if (wrong === undefined) return checkInput({ ...operation, name: operation.route ?? operation.name }, given);
+  const why = unknown === undefined ? 'is missing' : `is not known${didYouMean(unknown, names)}`;
+  const detail = `The field '${wrong}' ${why}. This route has: ${names.join(', ') || 'no fields'}.`;
+  throw refusal(400, 'INVALID_ARGUMENT', detail, { fields: { [wrong]: why } });
+}
+
+/** Replaces the flags in a text with the names of their fields. */
+export function withFields(text: string, { input }: Pick<Operation, 'input'>): string {
+  return text.replace(/(?<![\w-])--[a-z-]+/g, (flag) => {
+    const name = Object.keys(input).find((one) => input[one]?.usage.split(' ')[0] === flag);
+    if (name === undefined) return flag;
+    return flag.startsWith('--no-') ? `\`${name}: false\`` : `\`${name}\``;
+  });
+}

@@ -1,0 +1,49 @@
+/** The HTTP API of `quorate up --http`, and its token. The token is never an argument, and never printed. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf, QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../index.ts';
+import type { Place, Site } from '../web/sites.ts';
+import { httpHandler } from './handler.ts';
+import type { HttpOptions } from './options.ts';
+
+const variable = 'QUORATE_HTTP_TOKEN';
+/** Twice the requests that may be in progress, so that those beyond get their 429. */
+const maxConnections = 2_048;
+
+interface ApiOptions extends Omit<HttpOptions, 'token'> {
+  readonly tokenFile: string | undefined;
+}
+
+export function apiSite(at: Place, mesh: Mesh, { tokenFile: given, ...options }: ApiOptions): Site {
+  const fromEnvironment = process.env[variable]?.trim() ?? '';
+  const tokenFile = given ?? (fromEnvironment === '' ? ownTokenFile(mesh.status().dataDir) : undefined);
+  const token = tokenFile === undefined ? fromEnvironment : readToken(tokenFile);
+  const answer = httpHandler(mesh, { ...options, token });
+  const api = { path: '/v1', tokenIn: tokenFile ?? `$${variable}` };
+  return { at, api, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };
+}
+
+/** Returns the file with the node's own token, and creates it at the first start. */
+function ownTokenFile(dataDir: string | undefined): string {
+  if (dataDir === undefined) {
+    const message = `--http needs a token, and this node has no directory to keep one in. Set ${variable}, or use --http-token-file.`;
+    throw new QuorateError('INVALID_ARGUMENT', message);
+  }
+  const file = join(dataDir, 'http-token');
+  if (!existsSync(file)) {
+    writeFileSync(`${file}~`, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flush: true });
+    renameSync(`${file}~`, file);
+  }
+  return file;
+}
+
+function readToken(file: string): string {
+  try {
+    return readFileSync(file, 'utf8').trim();
+  } catch (cause) {
+    const message = `The token file cannot be read: ${messageOf(cause)}. Write a secret into it, such as the output of 'openssl rand -hex 32'.`;
+    throw new QuorateError('INVALID_ARGUMENT', message, { file }, { cause });
+  }
+}

@@ -1,0 +1,158 @@
+/** Every operation for applications, with its real replies checked against the OpenAPI document. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { operationsByHeading } from '../../../src/control/operations.ts';
+import { createMesh, type Mesh } from '../../../src/index.ts';
+import { servedRoutes } from '../../../src/integrations/http/routes.ts';
+import { apiOf, type Json, succeeded } from './api.ts';
+
+let mesh: Mesh;
+let api: Awaited<ReturnType<typeof apiOf>>;
+beforeAll(async () => {
+  mesh = await createMesh();
+  api = await apiOf(mesh);
+});
+afterAll(() => mesh.stop());
+
+const items = (lines: Json[]) => lines.filter(({ type }) => type === 'item').map(({ item }) => item);
+
+it('lists, calls and streams agents', async () => {
+  const metadata = { capabilities: ['text'], description: 'Shouts', inputSchema: { type: 'string' } };
+  await mesh.registry.register('upper', (text: string) => text.toUpperCase(), metadata);
+  await mesh.registry.register('broken', () => Promise.reject(new TypeError('no --method')), {
+    capabilities: ['text'],
+  });
+  await mesh.registry.register('words', async function* (text: string) {
+    yield* text.split(' ');
+    if (text.endsWith('!')) throw new Error('too loud');
+  });
+  expect(await api.ok('agents/list', { where: { id: 'upper' } })).toMatchObject([{ id: 'upper', ...metadata }]);
+  expect(await api.ok('agents/call', { agent: 'upper', message: 'a' })).toEqual({ result: 'A' });
+  expect(await api.ok('agents/call', { where: { id: 'upper' }, message: '-' })).toEqual({ result: '-' });
+  expect(await api.ok('agents/stream', { agent: 'words', message: 'a b' })).toEqual([
+    { type: 'item', item: 'a' },
+    { type: 'item', item: 'b' },
+    { type: 'end' },
+  ]);
+  expect((await api.ok('agents/stream', { agent: 'words', message: 'a!' })).at(-1)).toMatchObject({
+    problem: { code: 'HANDLER_FAILED', cause: { message: 'too loud' } },
+  });
+  const all = items(await api.ok('agents/call-all', { where: { capabilities: 'text' }, message: 'b' }));
+  expect(all.map(({ agent, ok }) => `${agent} ${ok}`).sort()).toEqual(['broken false', 'upper true']);
+  expect(await api.ask('agents/call', { agent: 'broken' })).toMatchObject({
+    status: 424,
+    body: { detail: expect.stringContaining('no --method'), cause: { name: 'TypeError' } },
+  });
+  for (const route of ['agents/call', 'agents/stream']) {
+    expect(await api.ask(route, { agent: 'nobody' })).toMatchObject({ status: 404, body: { code: 'REJECTED' } });
+  }
+});
+
+it('adds, reads and manages tasks', async () => {
+  const queue = 'pages';
+  const tasks = mesh.coordination.tasks(queue);
+  const key = await api.ok('tasks/add', { queue, input: { url: '/' }, group: 'ada' });
+  await api.ok('tasks/add', { queue, input: null, key: 'later', after: [key], delayMs: 60_000 });
+  const first = await tasks.take();
+  await api.ok('tasks/retry', { queue, key });
+  await first?.giveBack();
+  const task = await tasks.take();
+  const asking = task?.askHuman('Go on?');
+  await expect.poll(() => api.ok('tasks/questions')).toMatchObject([{ queue, key, question: 'Go on?' }]);
+  expect(await api.ok('tasks/list', { queue })).toHaveLength(2);
+  await api.ok('tasks/answer', { queue, key, answer: { go: true } });
+  await task?.finish(await asking);
+  expect(await api.ok('tasks/result', { queue, key })).toEqual({ result: { go: true } });
+  expect(await api.ok('tasks/get', { queue, key })).toMatchObject({ state: 'done', input: { url: '/' } });
+  expect(await api.ok('tasks/list')).toMatchObject([{ queue, tasks: { done: 1, waiting: 1 } }]);
+  await api.ok('tasks/cancel', { queue, keys: ['later'] });
+  expect(await api.ok('tasks/delete', { queue, ended: true })).toEqual({ deleted: 2 });
+  await tasks.add({ key: 'bad', input: 1, attempts: 1 });
+  await (await tasks.take())?.fail(new Error('outer', { cause: new Error('inner') }));
+  expect(await api.ok('tasks/get', { queue, key: 'bad' })).toMatchObject({ failure: { cause: { message: 'inner' } } });
+});
+
+it('shows locks and claims', async () => {
+  expect((await api.ask('lock/show', { name: 'report' })).status).toBe(204);
+  await using lock = await mesh.coordination.lock('report');
+  await using _claim = await mesh.coordination.claim(['src'], { purpose: 'tidy', agent: 'ada' });
+  expect(await api.ok('lock/show', { name: 'report' })).toMatchObject({ holders: [{ token: lock.token }] });
+  expect(await api.ok('lock/list')).toMatchObject([{ name: 'report' }]);
+  expect(await api.ok('claims')).toMatchObject([{ paths: ['src'], purpose: 'tidy' }]);
+});
+
+it('starts, signals, approves and reads runs', async () => {
+  mesh.workflows.define('publish', async (flow, title: string) => {
+    const draft = await flow.step('draft', () => `${title}: ${title.length}`);
+    const tags = await flow.event('tags');
+    const { by } = await flow.approve('publish', { draft });
+    return { draft, tags, by };
+  });
+  const { id } = await api.ok('workflows/start', { workflow: 'publish', input: 'News' });
+  expect((await api.ok('workflows/pause', { id })).state).toBe('paused');
+  await api.ok('workflows/resume', { id });
+  await api.ok('workflows/signal', { id, event: 'tags', value: ['a'] });
+  const waitsFor = async () => (await api.ok('workflows/status', { id })).waitsFor;
+  await expect.poll(waitsFor).toMatchObject([{ kind: 'approval', question: { draft: 'News: 4' } }]);
+  await api.ok('workflows/approve', { id, name: (await waitsFor())[0].id });
+  expect(items(await api.ok('workflows/watch', { id })).at(-1).state).toBe('done');
+  expect(await api.ok('workflows/result', { id })).toEqual({
+    result: { draft: 'News: 4', tags: ['a'], by: 'an HTTP client' },
+  });
+  expect(await api.ok('workflows/input', { id })).toEqual({ input: 'News' });
+  expect(await api.ok('workflows/steps', { id })).toHaveLength(3);
+  expect((await api.ok('workflows/show', { id })).history.at(-1).what).toBe('ended');
+  const again = await api.ok('workflows/rerun', { id, from: 2 });
+  await api.ok('workflows/cancel', { id: again.id });
+  expect(await api.ask('workflows/result', { id: again.id })).toMatchObject({ status: 424 });
+  expect(await api.ok('workflows/list')).toHaveLength(2);
+  expect(await api.ok('workflows/delete', { ended: true })).toEqual({ deleted: 2, kept: 0 });
+  expect(await api.ok('workflows/start', { workflow: 'pubish' })).toMatchObject({ defined: ['publish'] });
+});
+
+it('reads and sets variables with plain JSON', async () => {
+  using heat = mesh.variables.float('heat', { default: 0.5, min: 0, max: 1 });
+  using size = mesh.variables.choice('size', { choices: ['1', '2'], default: '1' });
+  expect(items(await api.ok('variables/watch', { name: 'heat' }, {}, 1))).toMatchObject([{ value: 0.5 }]);
+  await api.ok('variables/set', { name: 'heat', value: 0.75 });
+  await api.ok('variables/coordinate', { name: 'size', value: '2' });
+  expect([heat.value, size.value]).toEqual([0.75, '2']);
+  expect(await api.ok('variables/get', { name: 'heat' })).toMatchObject({ variable: { value: 0.75 } });
+  expect(await api.ok('variables/list')).toHaveLength(2);
+  expect((await api.ask('variables/set', { name: 'size', value: '3' })).body.code).toBe('OUT_OF_RANGE');
+  expect(await api.ok('variables/withdraw', { name: 'heat' })).toMatchObject({ withdrawn: true });
+});
+
+it('reads and writes maps and counters', async () => {
+  const entry = { map: 'users', key: 'ada' };
+  const { version } = await api.ok('map/set', { ...entry, value: { age: 36 }, ifVersion: 0 });
+  expect(await api.ask('map/set', { ...entry, value: 1, ifVersion: 0 })).toMatchObject({ status: 409 });
+  expect(await api.ok('map/get', entry)).toEqual({ value: { age: 36 }, version });
+  expect(await api.ok('map/list', { map: 'users' })).toEqual([{ key: 'ada', value: { age: 36 }, version }]);
+  expect(items(await api.ok('map/watch', { map: 'users' }, {}, 1))).toMatchObject([{ key: 'ada' }]);
+  await api.ok('map/delete', entry);
+  expect(await api.ask('map/get', entry)).toMatchObject({ status: 404, body: { code: 'NOT_FOUND' } });
+  expect(await api.ok('counter', { name: 'seats', add: -2 })).toBe(-2);
+  expect(await api.ask('map/list', { map: 'quorate/http/keys' })).toMatchObject({ status: 400 });
+});
+
+it('appends to streams, and reads them', async () => {
+  const name = 'orders';
+  const { offset } = await api.ok('streams/append', { name, value: 'tea', keepMs: 60_000 });
+  await api.ok('streams/append', { name, value: 'cake' });
+  await mesh.streams.get('audit', { keepMs: Infinity }).append(1);
+  expect(items(await api.ok('streams/read', { name, after: offset }))).toMatchObject([{ value: 'cake' }]);
+  expect(await api.ok('streams/info', { name })).toMatchObject({ state: 'topic', items: 2 });
+  expect(await api.ok('streams/list')).toHaveLength(2);
+  expect(await api.ok('streams/delete', { name })).toEqual({ deleted: 1 });
+  expect((await api.ask('streams/read', { name })).status).toBe(404);
+});
+
+it('has tried every operation for applications, and each has a route of its own', () => {
+  const ofLeases = /^(leases\/|\w+\/acquire|tasks\/(take|progress|finish|fail)$)/; // See leases.test.ts.
+  const routes = servedRoutes(false);
+  expect(routes.map(([path]) => path).filter((path) => !succeeded.has(path) && !ofLeases.test(path))).toEqual([]);
+  expect(routes.filter(([, { reply }]) => reply === undefined)).toEqual([]);
+  const all = Object.values(operationsByHeading).flat();
+  expect(servedRoutes(true)).toHaveLength(all.filter(({ audience }) => audience !== 'local').length);
+  expect(all.filter(({ isAboutNode, audience }) => isAboutNode && audience !== 'local')).toEqual([]);
+});
