@@ -1,4 +1,4 @@
-"""A worker for the queue 'counts'. It needs QUORATE_URL, such as http://127.0.0.1:4780/v1, and QUORATE_HTTP_TOKEN."""
+"""A worker for the queue 'counts'. It needs QUORATE_URL, such as http://127.0.0.1:8080/v1, and QUORATE_HTTP_TOKEN."""
 import contextlib, http.client, json, logging, os, threading, time, urllib.error, urllib.request
 
 LEASE_MS = int(os.environ.get("LEASE_MS", 30_000))  # If this process dies, its task moves on after that time.
