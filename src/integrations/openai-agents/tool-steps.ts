@@ -53,7 +53,7 @@ export const noApproval = tool({
 }).needsApproval as unknown as FunctionTool['needsApproval'];
 
 /** The SDK keeps some settings under symbols, and some in fields that are not enumerable. */
-export const copyWith = <T extends object>(original: T, changes: object): T =>
+const copyWith = <T extends object>(original: T, changes: object): T =>
   Object.create(Object.getPrototypeOf(original), {
     ...Object.getOwnPropertyDescriptors(original),
     ...Object.getOwnPropertyDescriptors(changes),
