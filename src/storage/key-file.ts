@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import { type Clock, realClock } from '../base/runtime/clock.ts';
+import { isOpenToOthers } from '../base/system.ts';
 import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } from './whole-file.ts';
 
 const keyName = 'node.key';
@@ -48,7 +49,7 @@ async function readKey(file: string): Promise<Identity | undefined> {
   if (handle === undefined) return undefined;
   try {
     const { mode, size } = await handle.stat();
-    if (process.platform !== 'win32' && (mode & 0o077) !== 0) {
+    if (isOpenToOthers(mode)) {
       const text = `The key file ${file} can be read or written by other users (mode ${(mode & 0o777).toString(8)}). Run: chmod 600 ${file}. If others may have read it, delete it instead: the node then gets a new key and id.`;
       throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
     }

@@ -3,6 +3,7 @@ import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrit
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { systemOf } from '../base/system.ts';
 import { ifThere, syncDirectory } from './whole-file.ts';
 
 export interface LogFile {
@@ -34,7 +35,7 @@ const readChunkBytes = 64 << 20;
  * 3.5 ms on a busy one, where a thread that has used its CPU share must wait after waking. They would also stall the
  * whole process on a slow disk. Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
  */
-const writesAreSynced = process.platform === 'linux';
+const writesAreSynced = systemOf().syncsWrites;
 
 const openFd = promisify(fsOpen);
 const closeFd = promisify(fsClose);

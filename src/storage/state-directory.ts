@@ -1,6 +1,7 @@
 /** Locates the per-user directory for state that persists across processes. */
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { systemOf } from '../base/system.ts';
 
 /** Returns a state directory inside `dataDir`, for a node that does not share state with others on its machine. */
 export const siteIn = (dataDir: string): string => join(resolve(dataDir), 'site');
@@ -15,7 +16,7 @@ export const siteIn = (dataDir: string): string => join(resolve(dataDir), 'site'
 export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessEnv = process.env): string | undefined {
   const own = env['QUORATE_STATE_DIR'];
   if (own !== undefined) return own === '' ? undefined : resolve(own);
-  const base = process.platform === 'win32' ? env['LOCALAPPDATA'] : env['XDG_STATE_HOME'];
+  const base = env[systemOf().stateVariable];
   if (base) return join(base, 'quorate');
   const home = homeDirectory();
   if (home !== '') return join(home, '.local', 'state', 'quorate');

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, QuorateError } from '../base/errors.ts';
+import { systemOf } from '../base/system.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
 
@@ -75,7 +76,7 @@ async function writeTemporary(file: string, content: Content): Promise<string> {
 }
 
 export async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === 'win32') return; // Directories cannot be opened there; NTFS keeps a journal of its own.
+  if (!systemOf().syncsDirectories) return;
   const handle = await open(path, 'r');
   try {
     await handle.sync();

@@ -4,6 +4,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { messageOf, QuorateError } from '../../base/errors.ts';
+import { isOpenToOthers } from '../../base/system.ts';
 
 export const networkKeyVariable = 'QUORATE_NETWORK_KEY';
 
@@ -23,7 +24,7 @@ export function readNetworkKey(file: string | undefined, env: NodeJS.ProcessEnv 
     const why = messageOf(cause);
     throw new QuorateError('KEY_INVALID', `The network key file cannot be read: ${why}.`, { file }, { cause });
   }
-  if ((mode & 0o077) !== 0) {
+  if (isOpenToOthers(mode)) {
     throw new QuorateError(
       'KEY_INVALID',
       `Other users of this machine can read the network key file ${file}, and join with it. Run: chmod 600 ${file}`,

@@ -1,0 +1,69 @@
+/**
+ * What differs between operating systems. No other file asks which system it runs on: it asks for one of these traits,
+ * and takes the system as a parameter, so that each variant can be tested on any machine.
+ */
+import { posix, win32 } from 'node:path';
+
+export interface System {
+  /** Other Unix systems count as `unix`. */
+  readonly name: 'linux' | 'macos' | 'windows' | 'unix';
+  /** Its variant of `node:path`. */
+  readonly paths: typeof posix;
+  /** Whether its usual disks ignore case. Any disk may differ, so ask the disk where that is possible. */
+  readonly ignoresCase: boolean;
+  /** Whether the mode and the user id of a file say who may use it. On Windows, Node.js makes both up. */
+  readonly hasModes: boolean;
+  /** Whether processes have groups and can handle signals. On Windows, every signal ends a process at once. */
+  readonly hasSignals: boolean;
+  /** Whether `sh` is always there. */
+  readonly hasShell: boolean;
+  /** The longest path of a Unix socket, in bytes. Undefined where Node.js has named pipes instead. */
+  readonly maxSocketBytes: number | undefined;
+  /** Whether a directory can be synced. NTFS keeps a journal of its own instead. */
+  readonly syncsDirectories: boolean;
+  /** Whether `O_DSYNC` makes a write durable. On macOS it does not flush the disk's cache. */
+  readonly syncsWrites: boolean;
+  /** Whether a rename can replace a file that is open. */
+  readonly replacesOpenFiles: boolean;
+  /** The environment variable that names the user's directory for state. */
+  readonly stateVariable: string;
+}
+
+const unix: System = {
+  name: 'unix',
+  paths: posix,
+  ignoresCase: false,
+  hasModes: true,
+  hasSignals: true,
+  hasShell: true,
+  maxSocketBytes: 103,
+  syncsDirectories: true,
+  syncsWrites: false,
+  replacesOpenFiles: true,
+  stateVariable: 'XDG_STATE_HOME',
+};
+
+const systems: Partial<Record<NodeJS.Platform, System>> = {
+  linux: { ...unix, name: 'linux', maxSocketBytes: 107, syncsWrites: true },
+  darwin: { ...unix, name: 'macos', ignoresCase: true },
+  win32: {
+    name: 'windows',
+    paths: win32,
+    ignoresCase: true,
+    hasModes: false,
+    hasSignals: false,
+    hasShell: false,
+    maxSocketBytes: undefined,
+    syncsDirectories: false,
+    syncsWrites: false,
+    replacesOpenFiles: false,
+    stateVariable: 'LOCALAPPDATA',
+  },
+};
+
+/** Returns the traits of a system, by default of this one. */
+export const systemOf = (platform: NodeJS.Platform = process.platform): System => systems[platform] ?? unix;
+
+/** Returns whether a file's mode gives other users one of the rights in `rights`. Undefined if the mode says nothing. */
+export const isOpenToOthers = (mode: number, system: System = systemOf(), rights = 0o077): boolean | undefined =>
+  system.hasModes ? (mode & rights) !== 0 : undefined;
