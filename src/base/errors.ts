@@ -158,6 +158,9 @@ export function isRateLimited(error: unknown): boolean {
   return isQuorateError(inner, 'RATE_LIMITED') || isRejected(inner, 'rate-limited');
 }
 
+/** Reports whether the called agent, or one that it called, works but will not do what the message asks. */
+export const isDeclined = (error: unknown): boolean => isRejected(innermost(error), 'declined');
+
 const isRejected = (error: unknown, reason: string): boolean =>
   isQuorateError(error, 'REJECTED') && error.data['reason'] === reason;
 

@@ -1,6 +1,6 @@
 /** The one form in which a thrown value is sent, stored and shown, and the way back to an `Error`. */
 import { PayloadWriter } from './encoding/payload-writer.ts';
-import { type ErrorCode, isQuorateError, messageOf, QuorateError } from './errors.ts';
+import { type ErrorCode, isDeclined, isQuorateError, messageOf, QuorateError } from './errors.ts';
 import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain, readable } from './thrown-fields.ts';
 
 /**
@@ -44,10 +44,13 @@ const maxLinks = 1_000;
 const maxMessage = 4_096;
 const maxName = 256;
 
-/** Reports whether `error` is a `NonRetryableError`, or the failure of a call, step, task or run that one caused. */
+/**
+ * Reports whether `error` is a `NonRetryableError` or a `REJECTED` with the reason `declined`, or the failure of a
+ * call, step, task or run that one of these caused.
+ */
 export function isNonRetryable(error: unknown): boolean {
   for (const link of chainOf(error)) {
-    if (classOf(link) === 'NonRetryableError') return true;
+    if (classOf(link) === 'NonRetryableError' || isDeclined(link)) return true;
     if (!isQuorateError(link, 'HANDLER_FAILED') && !isQuorateError(link, 'WORKFLOW_FAILED')) break;
   }
   return false;

@@ -45,6 +45,8 @@ export interface CallContext {
    * caller sent.
    */
   readonly trace: TraceContext | undefined;
+  /** True if the caller used `stream`. A handler can then return an async iterable, and otherwise the whole reply. */
+  readonly takesStream?: boolean;
   /** The items that the caller streams to the handler. Empty for `call` and `cast`. */
   readonly input: AsyncIterable<Value>;
   /**

@@ -3,7 +3,7 @@
 import { invalid } from '../../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../../base/checks/known-names.ts';
 import { current } from '../../../base/deprecated.ts';
-import { isQuorateError, isRateLimited, QuorateError } from '../../../base/errors.ts';
+import { isDeclined, isQuorateError, isRateLimited, QuorateError } from '../../../base/errors.ts';
 import { Emitter, ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
@@ -266,8 +266,9 @@ export function classifyOutcome(error: unknown): CallVerdict {
     case 'UNKNOWN_OUTCOME':
       return unknownIgnored.has(reason) ? 'ignore' : 'failure';
     case 'HANDLER_FAILED':
-      // Expecting a single reply from a streaming handler is the caller's mistake. A spent budget is no defect.
-      return reason === 'streamed-reply' || isRateLimited(error) ? 'ignore' : 'failure';
+      // Expecting a single reply from a streaming handler is the caller's mistake. A spent budget is no defect,
+      // nor is declining a message.
+      return reason === 'streamed-reply' || isRateLimited(error) || isDeclined(error) ? 'ignore' : 'failure';
     default:
       return 'ignore';
   }
