@@ -1,0 +1,212 @@
+/** Makes a remote A2A agent an agent of the mesh. */
+import { randomUUID } from 'node:crypto';
+import { TaskState } from '@a2a-js/sdk';
+import * as v from 'valibot';
+import { checkCall, custom, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
+import type { AgentMetadata, CallContext, Mesh, Registration, Value } from '../../index.ts';
+import { clientFor, describe, fetchCard } from './remote-card.ts';
+import { isPlainHttp, Link, type LinkOptions } from './remote-link.ts';
+import { plain } from './remote-progress.ts';
+import { type Remote, RemoteTask } from './remote-task.ts';
+import { partsOf } from './replies.ts';
+import type { MessageJson } from './task-state.ts';
+
+export interface RegisterA2aOptions<Custom = Record<string, Value>> extends LinkOptions {
+  /** Default: the name on the card, in lower case and with hyphens. */
+  readonly id?: string | undefined;
+  /** Replaces what the card says, such as `capabilities`, and adds to it, such as `timeoutMs`. */
+  readonly metadata?: Omit<AgentMetadata<Custom>, 'methods' | 'input' | 'inputSchema'> | undefined;
+  /** How long to keep asking for a task when the agent does not answer. Default: 30 s. */
+  readonly reconnectMs?: number | undefined;
+  /** Told if an abandoned task could not be cancelled. Default: a warning of the process. */
+  readonly onCancelFailed?: ((error: QuorateError) => void) | undefined;
+  /** Aborts the request for the card. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What the method `send` takes. It needs `text` or `data`. */
+export interface A2aMessage {
+  readonly text?: string | undefined;
+  /** Data, bytes, or `reply.parts(…)`. */
+  readonly data?: unknown;
+  /** Answers a task that has asked. */
+  readonly taskId?: string | undefined;
+  /** Continues a conversation. */
+  readonly contextId?: string | undefined;
+  /** The id of a skill. It is sent as `metadata.skill`. */
+  readonly skill?: string | undefined;
+}
+
+/** What the method `send` returns. A stream has an item for each chunk, and then one with the final state. */
+export interface A2aAnswer {
+  readonly state: 'working' | 'completed' | 'input-required' | 'auth-required';
+  /** The result, or a chunk of it. */
+  readonly result?: unknown;
+  /** What the agent asks. */
+  readonly question?: unknown;
+  readonly taskId?: string;
+  readonly contextId?: string;
+}
+
+const webAddress = custom<string | URL>((given) => {
+  const url = URL.parse(String(given));
+  return url && isPlainHttp(url)
+    ? undefined
+    : "must be an http or https URL, without a password: use 'token' or 'headers'";
+});
+const isFunction = (given: unknown): boolean => typeof given === 'function';
+
+// No message here may quote a value.
+const registerArguments = v.object({
+  url: webAddress,
+  token: v.optional(
+    custom((given) =>
+      (typeof given === 'string' && given) || isFunction(given) ? undefined : 'must be text or a function',
+    ),
+  ),
+  headers: v.optional(
+    custom((given) =>
+      isFunction(given) ||
+      (given?.constructor === Object && Object.values(given).every((one) => typeof one === 'string'))
+        ? undefined
+        : 'must be a plain object of texts, or a function',
+    ),
+  ),
+  origins: v.optional(v.array(webAddress, 'must be a list of URLs')),
+  maxBytes: v.optional(wholeFrom(1, 2 ** 29)),
+  fetch: v.optional(functionOf()),
+  id: v.optional(v.string('must be text')),
+  metadata: v.optional(v.looseObject({}, 'must be an object')),
+  reconnectMs: v.optional(wholeFrom(1, 3_600_000)),
+  onCancelFailed: v.optional(functionOf()),
+  signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
+});
+
+/** Models fill unused fields with null or empty text. */
+const optionalText = v.pipe(
+  v.nullish(v.string()),
+  v.transform((text) => text || undefined),
+);
+const sendInput = v.pipe(
+  v.unknown(),
+  v.transform((given) => (typeof given === 'string' ? { text: given } : given)),
+  v.strictObject(
+    v.partial(
+      v.object({
+        text: optionalText,
+        data: v.unknown(),
+        taskId: optionalText,
+        contextId: optionalText,
+        skill: optionalText,
+      }),
+    ).entries,
+  ),
+  v.check(({ text, data }) => (text ?? data ?? null) !== null, 'needs text or data'),
+);
+const sendSchema = {
+  type: 'object',
+  properties: {
+    text: { type: 'string', description: 'The request, or the answer to a question' },
+    data: { type: 'object', description: 'Structured input, if the agent takes any' },
+    skill: { type: 'string', description: 'The id of the skill to use' },
+    taskId: { type: 'string', description: "Only to answer a reply with the state 'input-required': its taskId" },
+    contextId: { type: 'string', description: 'Only to continue a conversation: the contextId of its last reply' },
+  },
+  additionalProperties: false,
+};
+
+/**
+ * Registers the A2A agent at `url` on this node. `url` is the address of its card, or what comes before
+ * `/.well-known/agent-card.json`. Credentials stay in this process.
+ *
+ * Rejects with `NOT_DELIVERED`, `TIMED_OUT` or `NOT_FOUND` if it gets no card, `NOT_PERMITTED` if the credentials are
+ * refused or the card points to another origin, `INVALID_ARGUMENT`, and the errors of `registry.register`.
+ *
+ * @example
+ * const { id } = await registerA2a(mesh, 'https://agents.example/translator', { token });
+ * console.log(await mesh.call(id, 'Good morning'));
+ */
+export async function registerA2a<Custom>(
+  mesh: Pick<Mesh<Custom>, 'registry'>,
+  url: string | URL,
+  options: RegisterA2aOptions<Custom> = {},
+): Promise<Registration<Custom>> {
+  checkCall('registerA2a', registerArguments, options as RegisterA2aOptions, { url });
+  const address = new URL(url);
+  const link = new Link(address, options);
+  const card = await fetchCard(link, address, options.signal);
+  const remote: Remote = {
+    link,
+    client: await clientFor(link, card),
+    canStream: card.capabilities?.streaming === true,
+    reconnectMs: options.reconnectMs ?? 30_000,
+    onCancelFailed: options.onCancelFailed ?? ((error) => process.emitWarning(error)),
+  };
+  const skillIds = new Set(card.skills.map((skill) => skill.id));
+  const handler = (input: unknown, { method, signal, takesStream }: CallContext): unknown => {
+    const isSend = method === 'send';
+    const message = isSend ? (input as A2aMessage) : { data: input, skill: skillIds.has(method) ? method : undefined };
+    const task = new RemoteTask(remote, jsonOf(message), signal);
+    if (takesStream) return isSend ? answers(task) : chunks(task);
+    return finish(task).then(() => (isSend ? answerOf(task, task.progress.result) : resultOf(task)));
+  };
+  const { id, skills, ...described } = describe(card, address);
+  const description = `Sends a message to this agent.${skills && ` Its skills:${skills}`}`;
+  return mesh.registry.register(options.id ?? id, handler, {
+    ...described,
+    ...options.metadata,
+    methods: { send: { description, input: sendInput, inputSchema: sendSchema } },
+  });
+}
+
+function jsonOf({ text, data, skill, taskId, contextId }: A2aMessage): MessageJson {
+  try {
+    const contents = [text, data].filter((content) => content !== undefined && content !== null);
+    const parts = (contents.length > 0 ? contents : ['']).flatMap((content) => partsOf(content));
+    const rest = { ...(taskId && { taskId }), ...(contextId && { contextId }), ...(skill && { metadata: { skill } }) };
+    return { messageId: randomUUID(), role: 'ROLE_USER', parts, ...rest };
+  } catch (error) {
+    throw new QuorateError('REJECTED', `A2A cannot carry this message: ${messageOf(error)}`, { reason: 'declined' });
+  }
+}
+
+async function finish(task: RemoteTask): Promise<void> {
+  for await (const _ of task.follow(false));
+}
+
+async function* chunks(task: RemoteTask): AsyncGenerator<unknown> {
+  yield* task.follow(true);
+  refuseQuestion(task);
+}
+
+async function* answers(task: RemoteTask): AsyncGenerator<A2aAnswer> {
+  for await (const result of task.follow(true)) yield { state: 'working', result, ...idsOf(task) };
+  yield answerOf(task, undefined);
+}
+
+function resultOf(task: RemoteTask): unknown {
+  refuseQuestion(task);
+  return task.progress.result;
+}
+
+/** A question must not pass for a result. */
+function refuseQuestion(task: RemoteTask): void {
+  if (!task.progress.isAsking) return;
+  const { state, question } = answerOf(task, undefined);
+  const what = `needs an answer, which you can give with the method 'send' and this error's taskId${task.words}`;
+  throw task.error('REJECTED', what, { reason: 'declined', state, question });
+}
+
+function answerOf(task: RemoteTask, result: unknown): A2aAnswer {
+  const { isAsking, hasArtifacts, state, said } = task.progress;
+  const made = { ...(result !== undefined && (hasArtifacts || !isAsking) && { result }), ...idsOf(task) };
+  if (!isAsking) return { state: 'completed', ...made };
+  const asking = state === TaskState.TASK_STATE_AUTH_REQUIRED ? 'auth-required' : 'input-required';
+  return { state: asking, question: plain(said), ...made };
+}
+
+const idsOf = ({ progress: { taskId, contextId } }: RemoteTask): Pick<A2aAnswer, 'taskId' | 'contextId'> => ({
+  ...(taskId && { taskId }),
+  ...(contextId && { contextId }),
+});
