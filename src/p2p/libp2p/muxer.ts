@@ -321,6 +321,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     view.setUint32(0, (type << 16) | flags);
     view.setUint32(4, stream);
     view.setUint32(8, length);
-    return this.send(data === undefined ? header : new Uint8ArrayList(header, data));
+    // In one piece, because TLS would make a record and a system call of each.
+    return this.send(data === undefined ? header : new Uint8ArrayList(header, data).subarray());
   }
 }
