@@ -10,7 +10,7 @@ import { currentLine } from '../deprecated/command-line.ts';
 import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { backup, recover, restore } from './commands/backup.ts';
-import { claim } from './commands/claim.ts';
+import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
 import { keygen } from './commands/keygen.ts';
@@ -25,7 +25,7 @@ import { exitCodes, exitCodesHelp } from './exit-codes.ts';
 import { reportError } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
-const special: readonly CliCommand[] = [doctor, lock, claim, top];
+const special: readonly CliCommand[] = [doctor, lock, claim, claims, top];
 
 function commandsOf(operation: Operation): readonly CliCommand[] {
   const own = special.find(({ name }) => name === operation.name);

@@ -1,11 +1,12 @@
 /** Commands about what is agreed on, against a node in this process: what they print and the exit codes. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { certificateFromJson, encodeCertificate } from '../../src/certificates.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
+import { Checkout } from '../../src/integrations/sessions/checkout.ts';
 import { run, runUntil } from './ran.ts';
 import { type RuntimeFolder, runtimeFolder } from './runtime-folder.ts';
 
@@ -152,6 +153,23 @@ describe('quorate lock', () => {
     for (const wrong of [['src'], ['--', 'echo'], ['src', '--']]) {
       expect(await run('claim', '--purpose', 'x', ...wrong)).toMatchObject({ code: exitCodes.usage });
     }
+  });
+
+  it('meets the claims of coding agents from any folder of a checkout', async () => {
+    for (const path of ['app/.git', 'app/src']) mkdirSync(file(path), { recursive: true });
+    const root = realpathSync(file('app'));
+    using _ = vi.spyOn(process, 'cwd').mockReturnValue(join(root, 'src'));
+    await using claim = await mesh.coordination.claim([...new Checkout(root).namesOf('src/a.ts')], {
+      purpose: 'edits it',
+    });
+    const tried = (...paths: string[]) => run('claim', ...paths, '--purpose', 'x', '--no-wait', ...script(''));
+    for (const path of ['a.ts', '../src/*.ts', '.', join(root, 'src/a.ts')]) {
+      expect(await tried(path), path).toMatchObject({ code: exitCodes.notInTime });
+      expect((await run('claims', path)).out, path).toContain(claim.purpose);
+    }
+    expect(await tried('b.ts')).toMatchObject({ code: exitCodes.ok, err: '' });
+    const many = Array.from({ length: 40 }, (_, n) => `${n}.ts`);
+    expect(await tried(...many)).toMatchObject({ code: exitCodes.ok, err: expect.stringContaining('not kept') });
   });
 
   it('does not run it when the lock is not to be had', async () => {

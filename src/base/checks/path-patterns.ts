@@ -44,6 +44,19 @@ export function parsePatterns(texts: readonly string[], most = maxPatterns): rea
   return patterns;
 }
 
+/** Returns the texts that the braces of a pattern stand for, or undefined if they are more than `maxPatterns`. */
+export function expandBraces(pattern: string): readonly string[] | undefined {
+  const open = [pattern];
+  const texts: string[] = [];
+  for (let text = open.shift(); text !== undefined; text = open.shift()) {
+    const alternatives = alternativesOf(text);
+    if (alternatives.length === 0) texts.push(text);
+    if (open.length + alternatives.length + texts.length > maxPatterns) return undefined;
+    open.unshift(...alternatives);
+  }
+  return texts;
+}
+
 /** Reports whether some path matches a pattern in each list. */
 export const overlap = (some: readonly Pattern[], others: readonly Pattern[]): boolean =>
   some.some((one) => others.some((other) => haveCommonPath(one, other)));

@@ -24,35 +24,27 @@ export const claim = operation({
   },
 });
 
-export const claims: readonly Operation[] = [
-  claim,
-  operation({
-    name: 'claims',
-    audience: 'applications',
-    reply: replies.list(replies.claim),
-    isReading: true,
-    summary: 'list claimed files and their holders',
-    input: {
-      overlapping: argument('[path]', 'only claims that overlap this path', text),
-      timeoutMs: timeout(),
-    },
-    run: (mesh, input, { signal }) => mesh.coordination.claims({ ...input, signal }),
-    text: (found, { nameOf }) =>
-      found.length === 0
-        ? `${paint.dim('No claim was found.')}\n`
-        : table(
-            ['PATHS', 'AGENT', 'PURPOSE', 'NODE', 'STATE', 'LEASE ENDS IN'],
-            found.map(({ paths, agent = '–', purpose, node, token, until: end }) => {
-              return [
-                paths.join(' '),
-                agent,
-                purpose,
-                nameOf(node),
-                token === undefined ? 'waits' : 'held',
-                until(end),
-              ];
-            }),
-          ),
-    outcome: (found, { overlapping }) => (overlapping !== undefined && found.length === 0 ? 'noMatch' : undefined),
-  }),
-];
+export const listClaims = operation({
+  name: 'claims',
+  audience: 'applications',
+  reply: replies.list(replies.claim),
+  isReading: true,
+  summary: 'list claimed files and their holders',
+  input: {
+    overlapping: argument('[path]', 'only claims that overlap this path', text),
+    timeoutMs: timeout(),
+  },
+  run: (mesh, input, { signal }) => mesh.coordination.claims({ ...input, signal }),
+  text: (found, { nameOf }) =>
+    found.length === 0
+      ? `${paint.dim('No claim was found.')}\n`
+      : table(
+          ['PATHS', 'AGENT', 'PURPOSE', 'NODE', 'STATE', 'LEASE ENDS IN'],
+          found.map(({ paths, agent = '–', purpose, node, token, until: end }) => {
+            return [paths.join(' '), agent, purpose, nameOf(node), token === undefined ? 'waits' : 'held', until(end)];
+          }),
+        ),
+  outcome: (found, { overlapping }) => (overlapping !== undefined && found.length === 0 ? 'noMatch' : undefined),
+});
+
+export const claims: readonly Operation[] = [claim, listClaims];

@@ -51,7 +51,7 @@ export async function readBoard(client: ControlClient, checkout: Checkout): Prom
   const nameOf = ({ agent, node }: ClaimStatus): string => agent ?? client.nameOf(node);
   const work = claims.slice(0, maxClaims).map((claim) => ({
     agent: nameOf(claim),
-    paths: claim.paths.map((path) => checkout.pathOf(path)),
+    paths: [...new Set(claim.paths.map((path) => checkout.pathOf(path)))],
     purpose: claim.purpose,
     ...(claim.token === undefined ? { waitsFor: holdersOf(claim, claims).map(nameOf) } : {}),
   }));

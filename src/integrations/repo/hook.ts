@@ -3,14 +3,13 @@
  * cannot impersonate another session. An edit that cannot be checked is allowed with a warning, so that a user who has
  * stopped the node can keep working.
  */
-import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import { readable } from '../../control/shell/readable.ts';
 import { few } from '../../control/text.ts';
-import { Checkout, claimedFile, realPath } from '../sessions/checkout.ts';
+import { Checkout, realPath } from '../sessions/checkout.ts';
 import { answerWithinMs } from '../sessions/session.ts';
 import type { Known, Sessions } from '../sessions/sessions.ts';
 import { claimed } from '../sessions/tool.ts';
@@ -82,7 +81,8 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   }
   const known = sessions.of(call.agent, session);
   if (known === undefined) return unchecked('too many coding agents work here');
-  known.session.checkout ??= Checkout.around(realPath(cwd)) ?? new Checkout(call.root);
+  const checkout = (known.session.checkout ?? Checkout.around(realPath(cwd)) ?? new Checkout(call.root)).movedTo(cwd);
+  known.session.checkout = checkout;
   if (call.pid !== undefined) sessions.endWith(session, call.pid);
   const editor = parsed.output.agent_id ?? undefined;
   if (event === 'done') {
@@ -98,9 +98,9 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
     for (const name of [use, call.agent]) if (name) sessions.announce(name, session);
     return {};
   }
-  const files = editedFiles(parsed.output).map((file) => claimedFile(resolve(cwd, file)));
+  const habits = { decodes: call.agent === 'gemini', searches: call.agent === 'gemini' && tool === 'replace' };
   try {
-    const named = files.filter((file) => file !== undefined);
+    const named = [...new Set(editedFiles(parsed.output).flatMap((file) => checkout.namesOfFile(file, cwd, habits)))];
     const lost = await soon(known.edits.add(named, editor));
     return lost.length === 0
       ? {}

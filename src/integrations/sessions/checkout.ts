@@ -1,85 +1,195 @@
 /**
- * A checkout of a repository, and the mapping between its paths and the names used in claims. Files of different
- * checkouts never conflict, so each checkout has its own prefix: its folder name and a short hash.
+ * A checkout of a repository, and the names that its files have in claims. A file has one name: the name of its tree,
+ * then its real path in that tree. A tree is an outermost checkout or a linked worktree. Submodules and nested
+ * repositories are part of the tree around them, so that a claim on a folder covers them.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import {
-  existsSync,
-  linkSync,
-  mkdirSync,
-  readFileSync,
-  readlinkSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { dirname, isAbsolute, join, posix } from 'node:path';
+import { expandBraces, overlap, parsePatterns } from '../../base/checks/path-patterns.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
+import { type Disk, ownDisk } from './disk.ts';
+import { decoded, filesEndingWith, isShared, maxPathLength, placesOf, readingsOf, withSlashes } from './spellings.ts';
 
 /** The maximum length of a path in a claim. */
 const maxNameLength = 256;
-const wild = /[*?{}]/g;
-/** Matches names that all checkouts share, such as `port:3000`. */
-const isForAll = /^[\w-]+:/;
+const maxLinks = 40;
 
 /** Returns the folder for the user's repositories. It is next to the mesh folders, and is not a valid mesh name. */
 export const repositoriesIn = (state: string): string => join(state, '@repositories');
 
+/** How a host finds the file for a path, beyond what `readingsOf` allows for all. */
+export interface Habits {
+  /** It decodes escapes such as `%20`. */
+  readonly decodes?: boolean;
+  /** It searches the folders below for a path that leads nowhere. */
+  readonly searches?: boolean;
+}
+
+/** An absolute path, and the part of a pattern that follows it. */
+interface Place {
+  readonly path: string;
+  readonly rest: string;
+}
+
 export class Checkout {
   readonly root: string;
+  readonly #disk: Disk;
+  /** The current folder of whoever works here. */
+  readonly #folder: string;
   #name: string | undefined;
+  #start: string | undefined;
 
-  constructor(root: string) {
+  constructor(root: string, disk: Disk = ownDisk, folder: string = root) {
     this.root = root;
+    this.#disk = disk;
+    this.#folder = folder;
   }
 
+  /** The folder's name and a short hash. */
   get name(): string {
-    this.#name ??= `${basename(this.root)
+    this.#name ??= `${this.#disk.system.paths
+      .basename(this.root)
       .replace(/[^\w.-]/g, '-')
       .slice(0, 40)}-${createHash('sha256').update(`${machine()}\n${this.root}`).digest('hex').slice(0, 6)}`;
     return this.#name;
   }
 
   /** Returns the checkout that a file is in: the nearest folder with `.git`. */
-  static around(path: string): Checkout | undefined {
-    const parent = dirname(path);
-    if (existsSync(join(path, '.git'))) return new Checkout(path);
-    return parent === path ? undefined : Checkout.around(parent);
+  static around(path: string, disk: Disk = ownDisk): Checkout | undefined {
+    const { paths } = disk.system;
+    if (disk.has(paths.join(path, '.git'))) return new Checkout(path, disk);
+    const parent = paths.dirname(path);
+    return parent === path ? undefined : Checkout.around(parent, disk);
+  }
+
+  /** Returns the checkout of somebody who has moved to `folder`. The root changes only in another tree. */
+  movedTo(folder: string): Checkout {
+    const disk = this.#disk;
+    const real = realPath(folder, disk);
+    const there = Checkout.around(real, disk)?.root;
+    if (there === undefined) return this;
+    const isSame = there === this.root || treeAround(there, disk) === treeAround(this.root, disk);
+    return new Checkout(isSame ? this.root : there, disk, real);
   }
 
   /**
-   * Returns the claim name of a path or pattern. Shared names such as `port:3000` are returned unchanged. Throws
-   * `INVALID_ARGUMENT` for a path outside the checkout.
+   * Returns the claim names of a path or pattern, which starts at the root or else in the current folder. Shared names
+   * such as `port:3000` are returned unchanged. Throws `INVALID_ARGUMENT` for a path that leads into no checkout.
    */
-  nameOf(path: string): string {
-    if (isForAll.test(path)) return path;
-    const full = resolve(this.root, path);
-    const within = relative(this.root, path.search(wild) < 0 ? realPath(full) : full);
-    if (!isWithin(within)) {
-      throw new QuorateError('INVALID_ARGUMENT', `'${path}' is not in this repository, ${this.root}.`, { path });
-    }
-    if (within === '') return `${this.name}/**`;
-    return `${this.name}/${within}${path.endsWith('/') ? '/' : ''}`;
+  namesOf(text: string): readonly string[] {
+    const names = this.namesFrom([this.root, this.#folder], text);
+    if (names.length > 0) return names;
+    throw new QuorateError('INVALID_ARGUMENT', `'${text}' is not in this repository, ${this.root}.`, { path: text });
   }
 
-  /** Returns the claim name of a literal file path. */
-  nameOfFile(path: string): string {
-    // If the name contains a wildcard or is too long, the claim also covers some other files.
-    const name = join(this.name, relative(this.root, path)).replace(wild, '?');
-    return name.length <= maxNameLength ? name : `${dirname(name.slice(0, maxNameLength - 2))}/**`;
+  /** Like `namesOf`, for a path that starts in one of `folders`. Returns no name if it leads into no checkout. */
+  namesFrom(folders: readonly string[], text: string): readonly string[] {
+    const disk = this.#disk;
+    if (text.length > maxPathLength) return [];
+    const isThere = (folder: string): boolean =>
+      readingsOf(text, folder, disk).some((path) => disk.has(disk.system.paths.resolve(folder, path)));
+    const isLiteral = folders.some(isThere);
+    const shared = isShared(text, disk) ? [text] : [];
+    if (shared.length > 0 && !isLiteral) return shared;
+    const choices = isLiteral ? [text] : (expandBraces(text) ?? tooMany(text));
+    const names = choices.map((one) => placesMeant(one, folders, disk).flatMap((place) => this.#nameOf(place) ?? []));
+    return names.some(({ length }) => length === 0) ? [] : [...new Set([...shared, ...names.flat()])];
   }
 
-  /** Reports whether a claim name belongs to this checkout, or is shared by all checkouts. */
+  /** Returns the claim names of all files that a host in `folder` may write for `text`, which is never a pattern. */
+  namesOfFile(text: string, folder: string, { decodes = false, searches = false }: Habits = {}): readonly string[] {
+    const disk = this.#disk;
+    if (text.length > maxPathLength) return [];
+    const readings = readingsOf(text, folder, disk);
+    const written = readings.flatMap((reading) => placesOf(reading, folder, disk));
+    const isFound = readings.some((path) => disk.has(disk.system.paths.resolve(folder, path)));
+    const files = [...written, ...(searches && !isFound ? filesEndingWith(readings, folder, disk) : [])];
+    const names = [...files, ...(decodes ? files.map(decoded) : [])].map((path) => this.#nameOf({ path, rest: '' }));
+    // No host edits a whole tree as one file.
+    return [...new Set(names.filter((name) => name !== undefined))].filter((name) => !/^[^/]*\/\*\*$/.test(name));
+  }
+
+  /** Reports whether a claim name concerns this checkout, or is shared by all checkouts. */
   has(name: string): boolean {
-    return name.startsWith(`${this.name}/`) || isForAll.test(name);
+    return isShared(name, this.#disk) || overlap(parsePatterns([name]) ?? [], parsePatterns([this.#prefix]) ?? []);
   }
 
   /** Converts a claim name to a path. Names from other checkouts are returned unchanged. */
   pathOf(name: string): string {
-    return name.startsWith(`${this.name}/`) ? name.slice(this.name.length + 1) : name;
+    return name.startsWith(this.#prefix) ? name.slice(this.#prefix.length) : name;
   }
+
+  /** What the names of this checkout's files begin with. */
+  get #prefix(): string {
+    this.#start ??= this.#nameOf({ path: this.root, rest: '/**' })?.slice(0, -2) ?? `${this.name}/`;
+    return this.#start;
+  }
+
+  /** The one place where a file gets its name. Returns undefined if it is in no checkout. */
+  #nameOf({ path, rest }: Place): string | undefined {
+    const disk = this.#disk;
+    const real = realPath(path, disk);
+    // Tools may be served for a folder that is no repository.
+    const tree = treeAround(real, disk) ?? realPath(this.root, disk);
+    const within = withSlashes(disk.system.paths.relative(tree, real), disk);
+    if (!isWithin(within) || disk.system.paths.isAbsolute(within)) return undefined;
+    // If the path contains a wildcard or is too long, the claim also covers some other files.
+    const below = within === '' ? rest.replace(/^\/?$/, '/**') : `/${within.replace(/[*?{}]/g, '?')}${rest}`;
+    const name = new Checkout(tree, disk).name + folded(below, tree, disk);
+    return name.length <= maxNameLength ? name : `${posix.dirname(name.slice(0, maxNameLength - 2))}/**`;
+  }
+}
+
+function tooMany(path: string): never {
+  throw new QuorateError('INVALID_ARGUMENT', `'${path}' has too many choices in braces. Claim a folder instead.`, {
+    path,
+  });
+}
+
+/** Returns where a pattern may lead. Places that exist count rather than others, but the first folder always counts. */
+function placesMeant(pattern: string, folders: readonly string[], disk: Disk): readonly Place[] {
+  const isThere = ({ path }: Place): boolean => disk.has(path);
+  const [first = [], ...others] = [...new Set(folders)].map((folder) =>
+    readingsOf(pattern, folder, disk).flatMap((reading) => placesOfPattern(reading, folder, disk)),
+  );
+  const all = [first, ...others].flat();
+  if (!all.some(isThere)) return all;
+  return [...(first.some(isThere) ? [] : first), ...all.filter(isThere)];
+}
+
+/** Splits a pattern before its first segment with a wildcard. Only the part before that can be looked up. */
+function placesOfPattern(pattern: string, folder: string, disk: Disk): readonly Place[] {
+  const wild = disk.has(disk.system.paths.resolve(folder, pattern)) ? -1 : pattern.search(/[*?]/);
+  const at = wild < 0 ? pattern.length : pattern.lastIndexOf('/', wild) + 1;
+  const tail = pattern.slice(at).replace(/\/(?:\.?\/)+/g, '/');
+  const rest = tail !== '' || pattern.endsWith('/') ? `/${tail}` : '';
+  return placesOf(pattern.slice(0, at), folder, disk).map((path) => ({ path, rest }));
+}
+
+/** Returns the root of the tree that a real path is in. */
+function treeAround(path: string, disk: Disk): string | undefined {
+  const { paths } = disk.system;
+  const root = Checkout.around(path, disk)?.root;
+  if (root === undefined) return undefined;
+  // In a submodule and in a linked worktree, `.git` is a file that points to a folder. A worktree's has `commondir`.
+  const own = disk.read(paths.join(root, '.git'))?.match(/^gitdir: (.+)/)?.[1];
+  const isWorktree = own !== undefined && disk.has(paths.resolve(root, own, 'commondir'));
+  const parent = paths.dirname(root);
+  return isWorktree || parent === root ? root : (treeAround(parent, disk) ?? root);
+}
+
+/**
+ * Removes the differences that the tree's disk ignores. The disk's own spelling would not do: a file has none before it
+ * exists, and patterns have none at all.
+ */
+function folded(path: string, tree: string, disk: Disk): string {
+  const { paths, name, ignoresCase: usually } = disk.system;
+  const ignoresCase = disk.has(paths.join(tree, '.git')) ? disk.has(paths.join(tree, '.GIT')) : usually;
+  const cased = ignoresCase ? path.toLowerCase().replaceAll('ς', 'σ') : path;
+  return name === 'macos' || (ignoresCase && name !== 'windows') ? cased.normalize('NFC') : cased;
 }
 
 /**
@@ -113,31 +223,21 @@ function draw(file: string): void {
 }
 
 /** Reports whether a relative path stays inside its base folder. */
-export const isWithin = (path: string): boolean => path !== '..' && !path.startsWith('../') && !isAbsolute(path);
-
-/** Returns the claim name of a file that is about to be written, or undefined if it is not in a checkout. */
-export function claimedFile(file: string): string | undefined {
-  const path = realPath(file);
-  return Checkout.around(dirname(path))?.nameOfFile(path);
-}
+export const isWithin = (path: string): boolean => !/^\.\.([\\/]|$)/.test(path) && !isAbsolute(path);
 
 /** Resolves symbolic links and letter case, even if the path or the target of a link does not exist yet. */
-export function realPath(path: string, links = 40): string {
-  try {
-    return realpathSync.native(path);
-  } catch {
-    const parent = dirname(path);
-    const to = links > 0 ? linkAt(path) : undefined;
-    if (to !== undefined) return realPath(resolve(parent, to), links - 1);
-    return parent === path ? path : join(realPath(parent, links), basename(path));
-  }
-}
-
-/** Returns the target of a symbolic link, or undefined if the path is not a link. */
-function linkAt(path: string): string | undefined {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return undefined;
-  }
+export function realPath(start: string, disk: Disk = ownDisk): string {
+  const { paths } = disk.system;
+  let links = 0;
+  const follow = (path: string): string => {
+    const real = disk.real(path);
+    if (real !== undefined || paths.dirname(path) === path) return real ?? path;
+    const folder = follow(paths.dirname(path));
+    const here = paths.join(folder, paths.basename(path));
+    const to = links < maxLinks ? disk.linkAt(here) : undefined;
+    if (to === undefined) return here;
+    links += 1;
+    return follow(paths.isAbsolute(to) ? to : `${folder}${paths.sep}${to}`);
+  };
+  return follow(start);
 }

@@ -40,7 +40,7 @@ export interface TakenTask {
 
 export type TaskAction = 'progress' | 'finish' | 'fail' | 'giveBack' | 'askHuman';
 
-/** A claim that the session holds. Its paths are claim names (see `Checkout.nameOf`). */
+/** A claim that the session holds. Its paths are claim names (see `Checkout.namesOf`). */
 export interface HeldClaim {
   readonly paths: readonly string[];
   readonly purpose: string;
@@ -109,7 +109,7 @@ export class Session {
 
   /** Converts claim names to paths relative to the session's checkout. */
   shown(paths: readonly string[]): readonly string[] {
-    return paths.map((path) => this.checkout?.pathOf(path) ?? path);
+    return [...new Set(paths.map((path) => this.checkout?.pathOf(path) ?? path))];
   }
 
   /** The held claims, and the losses that have not been reported yet. Both use claim names. */
@@ -262,8 +262,9 @@ export class Session {
 
   /** Releases the claims that include one of `paths`, or all claims if it is omitted. Returns the released paths. */
   async release(paths?: readonly string[]): Promise<readonly string[]> {
-    const names = paths && this.#named(paths);
-    const meant = this.#held.filter((held) => names === undefined || held.paths.some((path) => names.includes(path)));
+    const bare = (name: string): string => name.replace(/\/$/, '');
+    const names = paths && new Set(this.#named(paths).map(bare));
+    const meant = this.#held.filter((held) => names === undefined || held.paths.some((path) => names.has(bare(path))));
     await Promise.all(meant.map((held) => held.release()));
     return meant.flatMap((held) => this.shown(held.paths));
   }
@@ -282,7 +283,7 @@ export class Session {
   }
 
   #named(paths: readonly string[]): readonly string[] {
-    return paths.map((path) => this.checkout?.nameOf(path) ?? path);
+    return [...new Set(paths.flatMap((path) => this.checkout?.namesOf(path) ?? path))];
   }
 
   /** Converts the claim names in a conflict error to paths relative to the session's checkout. */

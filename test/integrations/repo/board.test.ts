@@ -29,9 +29,9 @@ afterEach(async () => {
 
 it('says who works on what, and what waits for whom', async () => {
   const { coordination } = mesh;
-  await coordination.claim([checkout.nameOf('src/**')], { purpose: 'tidy\u001b[2J up', agent: 'ada', owner: 'a' });
-  await coordination.claim([checkout.nameOf('docs/a.md')], { purpose: 'write', agent: 'bo', owner: 'b' });
-  const next = coordination.claim([checkout.nameOf('src/b.ts'), checkout.nameOf('docs/')], {
+  await coordination.claim([...checkout.namesOf('src/**')], { purpose: 'tidy\u001b[2J up', agent: 'ada', owner: 'a' });
+  await coordination.claim([...checkout.namesOf('docs/a.md')], { purpose: 'write', agent: 'bo', owner: 'b' });
+  const next = coordination.claim([...checkout.namesOf('src/b.ts'), ...checkout.namesOf('docs/')], {
     purpose: 'mend',
     agent: 'eve',
     owner: 'e',
@@ -53,8 +53,8 @@ it('says who works on what, and what waits for whom', async () => {
 
 it('shows agents that wait for many files', async () => {
   const { coordination } = mesh;
-  await coordination.claim([checkout.nameOf('src')], { purpose: 'tidy', agent: 'ada', owner: 'a' });
-  const files = Array.from({ length: 60 }, (_, n) => checkout.nameOf(`src/${n}.ts`));
+  await coordination.claim([...checkout.namesOf('src')], { purpose: 'tidy', agent: 'ada', owner: 'a' });
+  const files = Array.from({ length: 60 }, (_, n) => checkout.namesOf(`src/${n}.ts`).join());
   const waiting = ['b', 'c'].map((owner) => coordination.claim(files, { purpose: 'mend', agent: owner, owner }));
   await expect.poll(() => coordination.claims()).toHaveLength(3);
   const { work } = await readBoard(client, checkout);

@@ -1,7 +1,7 @@
 /** The hook of coding agents by HTTP: one file has one editor, whatever tool it uses, and nobody else's words get through raw. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
@@ -150,6 +150,38 @@ it('leaves alone what is outside of the repository, and reads the patches of Cod
   await tell('one', 'PreToolUse', { tool_name: 'apply_patch', tool_input: { command: patch } });
   const [claim] = await mesh.coordination.claims();
   expect(claim?.paths.map((path) => new Checkout(root).pathOf(path))).toEqual(['a.ts', 'b.ts', 'c.ts']);
+});
+
+it('denies a held file under the paths that Gemini CLI corrects', async () => {
+  mkdirSync(join(root, 'src'));
+  writeFileSync(join(root, 'src/a.txt'), '');
+  await edit('one', 'src/a.txt');
+  agent = 'gemini';
+  const ask = (tool_name: string, file_path: string) =>
+    tell('two', 'BeforeTool', { tool_name, tool_input: { file_path } });
+  for (const path of ['a.txt', '@a.txt']) expect(await ask('replace', path)).toMatchObject({ decision: 'deny' });
+  for (const path of ['@src/a.txt', 'src/%61.txt'])
+    expect(await ask('write_file', path)).toMatchObject({ decision: 'deny' });
+  expect(await ask('write_file', 'a.txt')).toEqual({});
+});
+
+it('protects what is claimed in a submodule or below a link, until it is released under another spelling', async () => {
+  for (const path of ['src', 'vendor/lib']) mkdirSync(join(root, path), { recursive: true });
+  writeFileSync(join(root, 'vendor/lib/.git'), 'gitdir: ../../.git/modules/vendor/lib\n');
+  symlinkSync('src', join(root, 'lnk'));
+  await tell('one', 'Stop');
+  const one = sessions.get('one') as Session;
+  for (const [claimed, file, released] of [
+    ['vendor/lib/a.txt', 'vendor/lib/a.txt', './vendor//lib/a.txt'],
+    ['vendor/', 'vendor/lib/b.txt', 'vendor'],
+    ['lnk/**', 'lnk/a.txt', 'src/**'],
+  ] as const) {
+    await one.claim([claimed], 'tidy', 0, new AbortController().signal);
+    expect(await edit('two', file)).toContain('claude-one');
+    await one.release([released]);
+    expect(await edit('two', file)).toBeUndefined();
+    await tell('two', 'Stop');
+  }
 });
 
 it('knows the session that calls a tool: its claims and its edits have one owner', async () => {
