@@ -21,6 +21,8 @@ export class Edits {
   readonly #session: Session;
   #held: readonly HeldClaim[] = [];
   readonly #files = new Map<Editor, ReadonlySet<string>>();
+  /** The files that `drop` took from each editor. */
+  readonly #dropped = new Map<Editor, Set<string>>();
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(session: Session) {
@@ -46,19 +48,36 @@ export class Edits {
       const fresh = files.filter((file) => !this.#session.holds(file));
       for (let at = 0; at < fresh.length; at += maxPaths) await this.#claim(fresh.slice(at, at + maxPaths));
       this.#files.set(editor, new Set([...(this.#files.get(editor) ?? []), ...files]));
-      return this.#session.takeLost(fresh);
+      const dropped = this.#dropped.get(editor);
+      const again = files.filter((file) => dropped?.delete(file));
+      return [...new Set([...this.#session.takeLost(fresh), ...this.#session.shown(again)])];
     });
   }
 
   /** Releases the claims that only finished editors were using. */
   end(isDone: (editor: Editor) => boolean): Promise<void> {
-    return this.#next(async () => {
-      for (const editor of [...this.#files.keys()].filter(isDone)) this.#files.delete(editor);
-      const edited = new Set([...this.#files.values()].flatMap((files) => [...files]));
-      const free = this.#held.filter(({ paths }) => !paths.some((path) => edited.has(path)));
-      await Promise.all(free.map((claim) => claim.release()));
-      this.#held = this.#held.filter((claim) => !free.includes(claim));
+    return this.#next(() => {
+      for (const editor of [...this.#dropped.keys()].filter(isDone)) this.#dropped.delete(editor);
+      return this.#release(isDone);
     });
+  }
+
+  /** Like `end`, for editors that may still be working. If one edits such a file again, `add` reports it as lost. */
+  drop(isMeant: (editor: Editor) => boolean): Promise<void> {
+    return this.#next(() => {
+      for (const [editor, files] of this.#files) {
+        if (isMeant(editor)) this.#dropped.set(editor, new Set([...(this.#dropped.get(editor) ?? []), ...files]));
+      }
+      return this.#release(isMeant);
+    });
+  }
+
+  async #release(isDone: (editor: Editor) => boolean): Promise<void> {
+    for (const editor of [...this.#files.keys()].filter(isDone)) this.#files.delete(editor);
+    const edited = new Set([...this.#files.values()].flatMap((files) => [...files]));
+    const free = this.#held.filter(({ paths }) => !paths.some((path) => edited.has(path)));
+    await Promise.all(free.map((claim) => claim.release()));
+    this.#held = this.#held.filter((claim) => !free.includes(claim));
   }
 
   #isEdited(file: string, by: Editor): boolean {
