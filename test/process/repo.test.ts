@@ -193,10 +193,15 @@ it('takes over what the released commit has set up, when that is upgraded in pla
   await expect.poll(background).toEqual([]);
   expect(await session()).toContain('It starts now');
   await expect.poll(() => background().filter((pid) => pid !== released)).toHaveLength(1);
-  expect(readFileSync(script, 'utf8')).toContain('is_here');
+  expect(readFileSync(script, 'utf8')).toContain('hook.mjs');
   await repo(root);
   expect(await session()).not.toContain('was not running');
-  expect(readFileSync(join(root, '.claude/settings.local.json'), 'utf8')).toBe(settings);
+  // The released hooks stay as they were, beside those of further events.
+  const { hooks } = JSON.parse(readFileSync(join(root, '.claude/settings.local.json'), 'utf8'));
+  expect(hooks.StopFailure).toHaveLength(1);
+  for (const [event, groups] of Object.entries<unknown[]>(JSON.parse(settings).hooks)) {
+    expect(hooks[event]).toEqual(event === 'PreToolUse' ? [...groups, expect.anything()] : groups);
+  }
 });
 
 it('finds its process after a logout, which deletes the control socket', async () => {

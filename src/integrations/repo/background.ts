@@ -20,7 +20,7 @@ import { isAlive } from '../../control/shell/process-state.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
 import { repositoriesIn } from '../sessions/checkout.ts';
 import { readOwn, replace } from './files.ts';
-import { hookScript } from './hook-script.ts';
+import { hookScripts } from './hook-script.ts';
 import { type Joining, joiningAfter, optionsOf } from './joining.ts';
 
 const lookEveryMs = 50;
@@ -173,7 +173,8 @@ export class Background {
     replace(this.#file, JSON.stringify(kept), 0o600);
     const header = join(this.folder, 'header');
     replace(header, `Authorization: Bearer ${kept.secret}\n`, 0o600);
-    replace(this.#endpoint(kept).hook, hookScript(kept.port, header), 0o600);
+    const { hook, port } = this.#endpoint(kept);
+    for (const [file, script] of hookScripts({ hook, port, header })) replace(file, script, 0o600);
   }
 
   async #running(kept: Kept | undefined): Promise<Running | undefined> {
@@ -226,6 +227,7 @@ export class Background {
       env: { ...process.env, QUORATE_MCP_SECRET: secret },
       stdio: ['ignore', 'ignore', log],
       detached: true,
+      windowsHide: true,
     });
     closeSync(log);
     child.unref();

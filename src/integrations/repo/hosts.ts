@@ -5,10 +5,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { quote } from '../../control/shell/join-line.ts';
 import type { Endpoint } from './background.ts';
 import type { Entry } from './files.ts';
-import type { HookMode } from './hook-script.ts';
+import { caller, type HookMode, hookCommand } from './hook-script.ts';
 
 export interface Host {
   readonly name: string;
@@ -38,19 +37,12 @@ export function isInstalled(program: string): boolean {
   return folders.some((folder) => ['', '.exe', '.cmd'].some((end) => existsSync(join(folder, program + end))));
 }
 
-const caller = (agent: string, root: string): string => `${agent}?in=${encodeURIComponent(root)}`;
 const address = (agent: string, { endpoint, root }: Place): string =>
   `http://127.0.0.1:${endpoint.port}/mcp/${caller(agent, root)}`;
 const headers = ({ endpoint }: Place): object => ({ Authorization: `Bearer ${endpoint.secret}` });
 
-/**
- * Returns the hook command. It contains neither the port nor the secret, because Codex asks the user to trust every
- * changed command. `$PPID` is the agent's process id.
- */
-function command(agent: string, { endpoint, root }: Place, mode?: HookMode): string {
-  const words = ['sh', endpoint.hook, caller(agent, root)].map(quote).join(' ');
-  return `${words} $PPID${mode === undefined ? '' : ` ${mode} ${quote(root)}`}`;
-}
+const command = (agent: string, { endpoint, root }: Place, mode?: HookMode): string =>
+  hookCommand(endpoint.hook, agent, root, mode);
 
 const claudeCode: Host = {
   name: 'Claude Code',
@@ -69,7 +61,9 @@ const claudeCode: Host = {
         at: ['hooks', 'PreToolUse', ''],
         value: { matcher: 'Edit|MultiEdit|Write|NotebookEdit|mcp__quorate__.*', hooks: edit },
       },
+      { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: 'TaskStop', hooks } },
       { file, at: ['hooks', 'Stop', ''], value: { hooks } },
+      { file, at: ['hooks', 'StopFailure', ''], value: { hooks } },
       { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
       { file, at: ['hooks', 'Notification', ''], value: { matcher: 'idle_prompt', hooks } },
       { file, at: ['hooks', 'SessionEnd', ''], value: { hooks } },
@@ -96,15 +90,20 @@ const codex: Host = {
   entries(place) {
     const file = join(place.root, '.codex/hooks.json');
     const hooks = [{ type: 'command', command: command('codex', place), timeout: 10 }];
+    // Codex allows these events 3 s, and warns at each start about a hook that asks for more.
+    const brief = [{ type: 'command', command: command('codex', place), timeout: 3 }];
     const edit = [{ type: 'command', command: command('codex', place, 'edit'), timeout: 10 }];
     const start = [{ type: 'command', command: command('codex', place, 'start'), timeout: 10 }];
     const server = `[mcp_servers.quorate]\nurl = ${JSON.stringify(address('codex', place))}\nhttp_headers = { Authorization = "Bearer ${place.endpoint.secret}" }\n`;
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: 'apply_patch|mcp__quorate__.*', hooks: edit } },
+      { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: '.*(interrupt|close)_agent', hooks } },
+      { file, at: ['hooks', 'UserPromptSubmit', ''], value: { hooks } },
       { file, at: ['hooks', 'Stop', ''], value: { hooks } },
       { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
-      { file, at: ['hooks', 'Interrupt', ''], value: { hooks } },
+      { file, at: ['hooks', 'Interrupt', ''], value: { hooks: brief } },
+      { file, at: ['hooks', 'SessionEnd', ''], value: { hooks: brief } },
       { file: join(place.root, '.codex/config.toml'), value: server },
     ];
   },
@@ -122,6 +121,7 @@ const gemini: Host = {
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       { file, at: ['hooks', 'BeforeTool', ''], value: { matcher: 'write_file|replace|mcp_.*', hooks: edit } },
+      { file, at: ['hooks', 'BeforeAgent', ''], value: { hooks } },
       { file, at: ['hooks', 'AfterAgent', ''], value: { hooks } },
       { file, at: ['hooks', 'SessionEnd', ''], value: { hooks } },
       { file, at: ['mcpServers', 'quorate'], value: server },
@@ -135,10 +135,13 @@ const cursor: Host = {
   entries(place) {
     const file = join(place.root, '.cursor/hooks.json');
     const hook = { command: command('cursor', place) };
+    const edit = { command: command('cursor', place, 'edit') };
     const server = { url: address('cursor', place), headers: headers(place) };
     return [
       { file, at: ['version'], value: 1 },
-      { file, at: ['hooks', 'preToolUse', ''], value: { ...hook, matcher: 'Write|Delete|MCP' } },
+      { file, at: ['hooks', 'sessionStart', ''], value: { command: command('cursor', place, 'start') } },
+      { file, at: ['hooks', 'preToolUse', ''], value: { ...edit, matcher: 'Write|Delete|MCP' } },
+      { file, at: ['hooks', 'postToolUse', ''], value: { ...edit, matcher: 'Write|Delete' } },
       { file, at: ['hooks', 'stop', ''], value: hook },
       { file, at: ['hooks', 'subagentStart', ''], value: hook },
       { file, at: ['hooks', 'subagentStop', ''], value: hook },

@@ -25,6 +25,10 @@ export interface Known {
   subagentsGoOn: boolean;
   /** Whether the session has ever ended a turn. Cursor's subagents never do. */
   hasTurns: boolean;
+  /** The id of the agent's latest turn, if the host reports it. */
+  turn?: string;
+  /** Why an edit was not checked, until Cursor's model has been told. */
+  unchecked?: string | undefined;
 }
 
 export interface SessionsOptions {

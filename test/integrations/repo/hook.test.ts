@@ -10,6 +10,7 @@ import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { type ControlClient, connectControl } from '../../../src/control/client.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { serveHttp } from '../../../src/integrations/mcp/http.ts';
+import { hosts } from '../../../src/integrations/repo/hosts.ts';
 import { Checkout } from '../../../src/integrations/sessions/checkout.ts';
 import { Session } from '../../../src/integrations/sessions/session.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
@@ -113,6 +114,71 @@ it('keeps the files of subagents of Codex until they stop, or the user interrupt
     expect(await edit('two', 'a.ts')).toBeUndefined();
     await tell('two', 'Stop');
   }
+});
+
+it.each([
+  ['claude', 'Stop'],
+  ['claude', 'StopFailure'],
+  ['claude', 'Notification'],
+  ['claude', 'SessionEnd'],
+  ['codex', 'Stop'],
+  ['codex', 'Interrupt'],
+  ['codex', 'UserPromptSubmit'],
+  ['codex', 'SessionEnd'],
+  ['gemini', 'AfterAgent'],
+  ['gemini', 'BeforeAgent'],
+  ['gemini', 'SessionEnd'],
+  ['cursor', 'stop'],
+  ['cursor', 'sessionEnd'],
+])('has %s send %s, and then frees its files although its process lives on', async (host, event) => {
+  agent = host;
+  const place = { root, main: root, endpoint: { port: 1, secret: 's', hook: join(folder, 'hook') } };
+  const entries = hosts.flatMap((one) => one.entries(place)).filter(({ at }) => at?.[1] === event);
+  expect(JSON.stringify(entries)).toContain(`${host}?in=`);
+  const turn = (id: string) => (host === 'codex' ? { turn_id: id } : {});
+  await tell('one', 'SessionStart', turn('1'), `&pid=${process.pid}`);
+  await edit('one', 'a.ts');
+  expect(await mesh.coordination.claims()).toHaveLength(1);
+  await tell('one', event, turn(event === 'UserPromptSubmit' ? '2' : '1'));
+  await expect.poll(() => mesh.coordination.claims()).toEqual([]);
+});
+
+it('keeps the files of a turn of Codex that its user steers, or whose subagent begins a turn', async () => {
+  agent = 'codex';
+  await tell('one', 'UserPromptSubmit', { turn_id: '1' });
+  await edit('one', 'a.ts');
+  await tell('one', 'UserPromptSubmit', { turn_id: '1' });
+  await tell('one', 'UserPromptSubmit', { turn_id: '2', agent_id: 'x' });
+  await tell('one', 'SessionEnd', { agent_id: 'x' });
+  expect(await edit('two', 'a.ts')).toContain('codex-one');
+});
+
+const thread = '019f27b2-0000-7000-8000-000000000001';
+
+it.each([
+  ['claude', 'TaskStop', { task_id: thread }],
+  ['codex', 'collaborationinterrupt_agent', { target: thread }],
+  ['codex', 'close_agent', { id: thread }],
+])('frees the files of the one subagent that %s stops with %s', async (host, tool_name, tool_input) => {
+  agent = host;
+  await edit('one', 'a.ts', thread);
+  await edit('one', 'b.ts', 'y');
+  expect(await tell('one', 'PreToolUse', { tool_name, tool_input })).toEqual({});
+  expect(await edit('one', 'a.ts', 'z')).toBeUndefined();
+  expect(await edit('one', 'b.ts', 'z')).toContain('Another subagent');
+});
+
+it('frees the files of all subagents when Codex stops one by name, and tells those that go on', async () => {
+  agent = 'codex';
+  await edit('one', 'own.ts');
+  await edit('one', 'a.ts', 'x');
+  await edit('one', 'b.ts', 'y');
+  await tell('one', 'PreToolUse', { tool_name: 'collaborationinterrupt_agent', tool_input: { target: 'worker' } });
+  expect(await edit('one', 'a.ts', 'z')).toBeUndefined();
+  expect(await edit('two', 'own.ts')).toContain('codex-one');
+  expect(await edit('one', 'b.ts', 'y')).toContain('you did not hold b.ts all the time');
+  expect(await edit('one', 'b.ts', 'y')).toBeUndefined();
+  expect(await edit('two', 'b.ts')).toContain('codex-one');
 });
 
 it('passes files between an agent of Cursor and its subagents, which have sessions of their own', async () => {
@@ -247,10 +313,31 @@ it('understands agents that send null or nothing where they have no value', asyn
   expect(await tell('one', 'PreToolUse', call)).toEqual({});
 });
 
-it('lets an edit through that cannot be checked, and says so', async () => {
+it.each([
+  ['claude', 'PreToolUse', 'Write', 'systemMessage'],
+  ['codex', 'PreToolUse', 'apply_patch', 'systemMessage'],
+  ['gemini', 'BeforeTool', 'write_file', 'systemMessage'],
+  ['cursor', 'preToolUse', 'Write', 'user_message'],
+])('lets an edit of %s through that cannot be checked, and says so', async (host, event, tool_name, field) => {
+  agent = host;
+  const said = (why: string) => expect.stringMatching(`did not check.*${why}`);
+  expect(await tell('one', event, { tool_name, tool_input: { renamed: 'a.ts' } })).toMatchObject({
+    [field]: said('names no file'),
+  });
+  expect(await tell('one', event, { tool_name: 'TodoWrite' })).toEqual({});
   await control.stop();
-  const input = { tool_name: 'Write', tool_input: { file_path: join(root, 'a.ts') } };
-  expect(await tell('one', 'PreToolUse', input)).toEqual({ systemMessage: expect.stringContaining('did not check') });
+  const answer = await tell('one', event, { tool_name, tool_input: { file_path: join(root, 'a.ts') } });
+  expect(answer).toMatchObject({ [field]: said('') });
+  expect(JSON.stringify(answer)).not.toContain('deny');
+  if (host !== 'cursor') return;
+  expect(await tell('one', 'postToolUse', { tool_name })).toMatchObject({ additional_context: said('') });
+  expect(await tell('one', 'postToolUse', { tool_name })).toEqual({});
+});
+
+it('reads the byte order mark that Cursor sends on Windows', async () => {
+  const body = { conversation_id: 'one', hook_event_name: 'preToolUse', tool_input: { file_path: 'a.ts' } };
+  await post(`\ufeff${JSON.stringify(body)}\r\n`);
+  expect(await edit('two', 'a.ts')).toContain('claude-one');
 });
 
 it('does not keep an agent waiting when nobody answers, and says so', async () => {
