@@ -204,6 +204,38 @@ it('takes over what the released commit has set up, when that is upgraded in pla
   }
 });
 
+it('removes what the released commit has set up, without a trace', async () => {
+  for (const agent of ['.gemini', '.cursor']) mkdirSync(join(folder, 'home', agent));
+  mkdirSync(join(root, '.gemini'));
+  writeFileSync(join(root, '.gemini/settings.json'), '{ "hooks": { }, "ui": {} }');
+  const before = everything();
+  const released = join(await releasedPackage('bfe389bf'), 'dist/cli/main.js');
+  for (const isUpdated of [false, true]) {
+    await run(process.execPath, [released, 'repo'], { cwd: root, env: environment() });
+    if (isUpdated) expect(await repo(root)).toContain('has the file: Claude Code, Codex, Gemini CLI, Cursor\n');
+    await repo(root, 'remove');
+    expect(everything()).toEqual(before);
+  }
+});
+
+it('has doctor say which agents are not protected, and what to run', async () => {
+  const doctor = (): Promise<string> => quorate(root, ['doctor']).catch((error) => error.stdout);
+  expect(await doctor()).not.toMatch(/^. repo /m);
+  await repo(root);
+  const said = await doctor();
+  expect(said).toMatch(/✓ repo +the background process answers/);
+  expect(said).toMatch(/✓ repo +Claude Code asks before each edit/);
+  expect(said).toMatch(/! repo +Codex: edits are not checked yet\n.*type \/hooks/);
+  rmSync(join(root, '.claude'), { recursive: true });
+  for (const pid of background()) process.kill(pid, 'SIGKILL');
+  await expect.poll(background).toEqual([]);
+  const then = await doctor();
+  expect(then).toMatch(/✗ repo +the background process does not run.*\n.*Run: .* repo\n/);
+  expect(then).toMatch(/✗ repo +Claude Code: edits are not checked\n.*settings\.local\.json lacks .* repo\n/);
+  rmSync(join(folder, 'state/@repositories/hook'));
+  expect(await doctor()).toMatch(/✗ repo +the hooks need .*hook, which is missing/);
+});
+
 it('finds its process after a logout, which deletes the control socket', async () => {
   const before = everything();
   await repo(root);
@@ -267,13 +299,14 @@ it('writes no secret to a committed file, and says what is wrong', async () => {
   mkdirSync(join(root, '.codex'));
   writeFileSync(join(root, '.codex/hooks.json'), '{"hooks": // mine');
   const said = await repo(root);
-  expect(said).toContain('Claude Code: .claude/settings.local.json is committed, and would get a secret.');
-  expect(said).toMatch(/Codex: .*hooks\.json is not changed: it is not a JSON object/);
+  expect(said).toContain('Claude Code: .claude/settings.local.json is committed, and would get paths of this machine.');
+  expect(said).toMatch(/Codex: .*hooks\.json is not changed: it is not valid JSON \(line 1/);
   expect(git(root, 'diff')).toBe('');
   rmSync(join(root, '.codex/hooks.json'));
   await repo(root);
-  writeFileSync(join(root, '.codex/hooks.json'), '{"hooks": // mine again');
-  expect(await repo(root, 'remove')).toMatch(/hooks\.json is not changed: it is not a JSON object/);
+  const hooks = join(root, '.codex/hooks.json');
+  writeFileSync(hooks, `${readFileSync(hooks, 'utf8')} mine again`);
+  expect(await repo(root, 'remove')).toMatch(/hooks\.json is not changed: it is not valid JSON/);
   await expect(repo(folder)).rejects.toThrow('is not in a git repository');
   mkdirSync(join(folder, 'state/@repositories'), { recursive: true });
   writeFileSync(join(folder, 'state/@repositories/background.json'), '');
@@ -308,7 +341,8 @@ it('leaves alone the server that the user has added under the same name, and say
   await repo(root);
   // Somebody has changed what it was given.
   writeFileSync(claude, readFileSync(claude, 'utf8').replace('"type": "http"', '"type": "sse"'));
-  expect(await repo(root, 'remove')).toContain(`${claude} was edited after the setup, and still calls quorate.`);
+  await repo(root, 'remove');
+  expect(readFileSync(claude, 'utf8')).toBe('{}');
 });
 
 it('leaves what a mesh has agreed on to the other programs that use it', async () => {

@@ -8,9 +8,12 @@ import { option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { doctor as operation } from '../../control/operations/doctor.ts';
+import { invocation } from '../../control/shell/join-line.ts';
 import { readable } from '../../control/shell/readable.ts';
 import { chooseNode, type NodeChoice } from '../../control/shell/running-node.ts';
 import { ago, paint, plural } from '../../control/text.ts';
+import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
+import { stateDirectory } from '../../storage/state-directory.ts';
 import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -26,7 +29,7 @@ export const doctor = command({
   input,
   async run(asked, context) {
     const { terminal, json } = context;
-    const found = await collect(asked, context);
+    const found = [...(await collect(asked, context)), ...(await checkRepository())];
     // Problems are printed last, so that they stay on the screen.
     const checks = levels.flatMap((level) => found.filter((one) => one.level === level));
     for (const check of checks) terminal.out(json ? `${toJson(check)}\n` : describe(readable(check)));
@@ -81,6 +84,14 @@ async function checkDirectory(dataDir: string): Promise<Finding[]> {
   if (access.some(({ check, level }) => check === 'data' && level === 'fail')) return access;
   const { checkStoredFiles } = await import('../../admin.ts');
   return [...access, ...(await checkStoredFiles(dataDir))];
+}
+
+async function checkRepository(): Promise<readonly Finding[]> {
+  const here = Checkout.around(realPath(process.cwd()));
+  const state = stateDirectory(undefined);
+  if (here === undefined || state === undefined) return [];
+  const { checkCheckout } = await import('../../integrations/repo/diagnosis.ts');
+  return checkCheckout(here.root, state, `${invocation()} repo`);
 }
 
 function describeNode({ greeting }: ControlClient): Finding {

@@ -9,9 +9,9 @@ import { given } from '../../control/operation.ts';
 import { invocation, isLoopback } from '../../control/shell/join-line.ts';
 import type { Shell } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
-import type { Background } from '../../integrations/repo/background.ts';
+import type { Background, Endpoint } from '../../integrations/repo/background.ts';
 import { describeBoard, readBoard } from '../../integrations/repo/board.ts';
-import { Checkouts, type SetUp } from '../../integrations/repo/checkouts.ts';
+import type { Checkouts } from '../../integrations/repo/checkouts.ts';
 import { withProcessLock } from '../../integrations/repo/process-lock.ts';
 import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { addresses } from '../addresses.ts';
@@ -50,7 +50,8 @@ export const repo = command({
     }
     const { Background: InBackground } = await import('../../integrations/repo/background.ts');
     const background = new InBackground();
-    const checkouts = new Checkouts(background.folder);
+    const { Checkouts: AllCheckouts } = await import('../../integrations/repo/checkouts.ts');
+    const checkouts = new AllCheckouts(background.folder);
     const shell = { terminal, interrupted };
     if (action === 'remove') {
       await withProcessLock(shell, () => remove(background, checkouts, here.root, shell));
@@ -61,7 +62,7 @@ export const repo = command({
       const running = await background.start(interrupted, joining);
       // A new process may listen on a different port, so the other checkouts must be updated too.
       const others = running.isNew ? checkouts.roots() : [];
-      return { started: running, setUp: checkouts.setUp(here.root, running.endpoint, others) };
+      return { started: running, setUp: await setUpAll(checkouts, here.root, others, running.endpoint) };
     });
     const { client, isNew } = started;
     try {
@@ -73,9 +74,9 @@ export const repo = command({
         return exitCodes.ok;
       }
       const board = await readBoard(client, here);
-      const agents = setUp.hosts.map(({ name }) => name);
+      const { agents, steps, problems } = setUp;
       const text = `\n${describeBoard(board, (one) => board.questions.indexOf(one) + 1)}`;
-      terminal.out(json ? `${toJson({ root: here.root, agents, problems: setUp.problems, ...board })}\n` : text);
+      terminal.out(json ? `${toJson({ root: here.root, agents, steps, problems, ...board })}\n` : text);
       return exitCodes.ok;
     } catch (error) {
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
@@ -87,18 +88,48 @@ export const repo = command({
   },
 });
 
-function describeSetUp(checkout: Checkout, { hosts, problems, isChanged }: SetUp, isNew: boolean): string {
-  const names = hosts.map(({ name }) => paint.bold(name)).join(', ');
+interface SetUp {
+  /** The agents whose hooks are in place. */
+  readonly agents: readonly string[];
+  /** The agents among them that run the hooks only after the user has confirmed something there. */
+  readonly steps: readonly string[];
+  readonly problems: readonly string[];
+  readonly isChanged: boolean;
+}
+
+/** Sets the checkouts up, and reports what the first one then really has. */
+async function setUpAll(
+  checkouts: Checkouts,
+  root: string,
+  others: readonly string[],
+  endpoint: Endpoint,
+): Promise<SetUp> {
+  const { inspectCheckout, isProxied, proxyProblem } = await import('../../integrations/repo/checkouts.ts');
+  const { files, problems: failed } = checkouts.setUp(root, endpoint);
+  for (const other of others) if (other !== root) checkouts.setUp(other, endpoint);
+  const all = inspectCheckout(root, endpoint, `${invocation()} repo`);
+  const asking = all.filter(({ hooks }) => hooks === undefined);
+  const found = all.flatMap(({ name, hooks, tools, leak }) => [
+    ...(hooks === undefined ? [] : [`${name}: ${hooks} Until then, its edits are not checked.`]),
+    ...(tools === undefined || tools === hooks ? [] : [`${name}: ${tools} Until then, it lacks the tools.`]),
+    ...(leak === undefined ? [] : [`${name}: ${leak}`]),
+  ]);
+  const untold = failed.filter((problem) => !found.some((one) => one.includes(problem)));
+  const steps = asking.flatMap(({ name, step }) => (step === undefined ? [] : [`${name}: not until you ${step}`]));
+  const problems = [...(isProxied(process.env) ? [proxyProblem] : []), ...untold, ...found];
+  return { agents: asking.map(({ name }) => name), steps, problems, isChanged: files.length > 0 };
+}
+
+function describeSetUp(checkout: Checkout, { agents, steps, problems, isChanged }: SetUp, isNew: boolean): string {
+  const names = agents.map((name) => paint.bold(name)).join(', ');
   const asking = `Before an edit in ${checkout.root}, these${isChanged ? ' now' : ''} ask whether another agent has the file: ${names}\n`;
   const none = `Claude Code, Codex, Gemini CLI and Cursor can ask before they edit, and none was found. Others can use the tools: ${invocation()} mcp --help\n`;
-  const first = hosts.length > 0 ? asking : problems.length > 0 ? '' : none;
-  const next = isChanged
-    ? hosts.flatMap(({ name, next: todo }) => (todo === undefined ? [] : [`  ${name}: ${todo}\n`]))
-    : [];
-  const restart = isChanged && hosts.length > 0 ? '  Restart any sessions that are already running.\n' : '';
+  const first = agents.length > 0 ? asking : problems.length > 0 ? '' : none;
+  const restart = isChanged && agents.length > 0 ? '  Restart any sessions that are already running.\n' : '';
   const process = isNew ? 'A process in the background decides who edits what. ' : '';
   const undo = isChanged || isNew ? `${process}To undo everything: ${paint.cyan(`${invocation()} repo remove`)}\n` : '';
-  return first + next.join('') + restart + problems.map((problem) => paint.yellow(`  ${problem}\n`)).join('') + undo;
+  const lines = (some: readonly string[]): string => some.map((line) => paint.yellow(`  ${line}\n`)).join('');
+  return first + lines(steps) + restart + lines(problems) + undo;
 }
 
 /** Describes which mesh this machine has joined, and how another machine can join. */
@@ -129,13 +160,13 @@ async function remove(
   else terminal.out(`Changed back:\n${files.map((file) => `  ${file}\n`).join('') || '  nothing\n'}`);
   for (const problem of problems ?? [])
     terminal.out(`${paint.yellow(problem)} Remove the entries that mention 'quorate'.\n`);
-  const [next, ...others] = checkouts.roots();
-  if (next !== undefined) {
-    // Set up the remaining checkouts again: worktrees share a settings file with the removed one.
+  const others = checkouts.roots();
+  if (others.length > 0) {
     const { client, endpoint } = await background.start(interrupted);
     client.close();
-    checkouts.setUp(next, endpoint, others);
-    terminal.out(`The background process keeps running for ${plural(others.length + 1, 'other checkout')}.\n`);
+    // The process may have been started only now, at another port.
+    for (const other of others) checkouts.setUp(other, endpoint);
+    terminal.out(`The background process keeps running for ${plural(others.length, 'other checkout')}.\n`);
     return;
   }
   const kept = await background.end();

@@ -146,6 +146,18 @@ export class Background {
     return undefined;
   }
 
+  /** Returns the settings that agents need, or undefined if the process was never started. */
+  endpoint(): Endpoint | undefined {
+    const kept = this.#kept();
+    return kept && this.#endpoint(kept);
+  }
+
+  /** Reports whether the process answers at its port. Rejects with `CONTROL_UNAVAILABLE` if it hangs. */
+  async answers(): Promise<boolean> {
+    const kept = this.#kept();
+    return kept !== undefined && (await nodeBehind(kept)) !== undefined;
+  }
+
   /** Reports whether this machine's mesh does not exist yet, or is used only by the background process. */
   #mayFound(): boolean {
     const founded = join(this.#state, mesh);

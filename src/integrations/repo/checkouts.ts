@@ -1,37 +1,45 @@
-/** Records which checkouts are set up for coding agents, and what was added to each settings file. */
+/** Sets checkouts up for coding agents, undoes that, and records which ones are set up. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../base/errors.ts';
-import { Checkout, isWithin } from '../sessions/checkout.ts';
-import { excludeFile, isTracked, mainCheckout } from '../sessions/git.ts';
+import { mainCheckout } from '../sessions/git.ts';
 import type { Endpoint } from './background.ts';
-import { addTo, clean, type Edit, type Entry, has, readOwn, replace, standing, undo } from './files.ts';
-import { type Host, hosts, isInstalled, type Place } from './hosts.ts';
+import { type Entry, readOwn, replace } from './files.ts';
+import { hosts, type Place } from './hosts.ts';
+import { type EarlierEdit, originFrom } from './settings/earlier-edits.ts';
+import { ignore, stopIgnoring } from './settings/ignoring.ts';
+import { filesOf, type Inspection, inspect, plansFor, wantedBy } from './settings/inspection.ts';
+import { callsUs, SettingsFiles } from './settings/settings-file.ts';
+import type { Path } from './settings/syntax.ts';
 
 interface Kept {
   readonly root: string;
   readonly entries: readonly Entry[];
-  readonly edits: readonly Edit[];
+  /** Only earlier releases have any. */
+  readonly edits: readonly EarlierEdit[];
 }
 
-interface Plan {
-  readonly hosts: readonly Host[];
-  /** The reasons why some hosts were skipped. */
-  readonly problems: readonly string[];
-  readonly entries: readonly Entry[];
-}
-
-export interface SetUp extends Pick<Plan, 'hosts' | 'problems'> {
-  readonly isChanged: boolean;
-}
-
-export interface Removed {
-  /** The files that were restored. */
+export interface Changes {
+  /** The files that were changed. */
   readonly files: readonly string[];
-  /** The reasons why some files could not be restored. */
+  /** The reasons why some files could not be changed. */
   readonly problems: readonly string[];
+}
+
+/** For finding where entries lie, which does not depend on the endpoint. */
+const nowhere: Endpoint = { port: 0, secret: '', hook: '' };
+const placeOf = (root: string, endpoint: Endpoint): Place => ({ endpoint, root, main: mainCheckout(root) });
+const entriesAt = (place: Place): readonly Entry[] => hosts.flatMap((host) => host.entries(place));
+/** Earlier releases also recorded plain text, for TOML and for git. */
+const settingsOf = (kept: Kept | undefined): readonly Entry[] =>
+  kept?.entries.filter(({ file }) => /\.(json|toml)$/.test(file)) ?? [];
+
+/** Inspects the set-up of each agent that the user has. `again` is the command that sets a checkout up. */
+export function inspectCheckout(root: string, endpoint: Endpoint, again: string): readonly Inspection[] {
+  const place = placeOf(root, endpoint);
+  return plansFor(place).map((plan) => inspect(plan, place, again));
 }
 
 export class Checkouts {
@@ -43,59 +51,82 @@ export class Checkouts {
 
   /** Returns the roots of all checkouts that are set up. Removes the records of deleted checkouts. */
   roots(): readonly string[] {
-    if (!existsSync(this.#folder)) return [];
-    const files = readdirSync(this.#folder).filter((name) => name.endsWith('.json'));
-    const all = files.flatMap((name) => readOwn<Kept>(join(this.#folder, name))?.root ?? []);
+    const all = this.#all().map(({ root }) => root);
     for (const root of all) if (!existsSync(root)) this.remove(root);
     return all.filter((root) => existsSync(root));
   }
 
-  /** Installs the hooks and tools in `here` and in `others`. Leaves checkouts that are up to date unchanged. */
-  setUp(here: string, endpoint: Endpoint, others: readonly string[] = []): SetUp {
-    const roots = [...new Set([here, ...others])];
-    const wrong = roots.filter((root) => {
-      const { entries } = planFor(root, endpoint);
-      return !isDeepStrictEqual(this.#kept(root)?.entries, entries) || !entries.every(has);
-    });
-    // Remove all old entries before writing new ones, because worktrees share a settings file.
-    for (const root of wrong)
-      if (this.remove(root) === undefined) clean(hosts.flatMap((host) => host.entries(placeOf(root, endpoint))));
-    for (const root of wrong) this.#write(root, planFor(root, endpoint).entries);
-    const { hosts: told, problems } = planFor(here, endpoint);
-    return { hosts: told, problems, isChanged: wrong.includes(here) };
+  /** Reports whether the checkout was set up, here or under another name. */
+  has(root: string): boolean {
+    const own = filesOf(entriesAt({ endpoint: nowhere, root, main: root }).filter(({ at }) => at[0] !== 'projects'));
+    return existsSync(this.#fileOf(root)) || own.some(callsUs);
   }
 
-  /** Removes the added entries from all files. Returns undefined if the checkout is not set up. */
-  remove(root: string): Removed | undefined {
+  /** Gives the checkout's agents the current hooks and tools, in the place of any earlier ones. */
+  setUp(root: string, endpoint: Endpoint): Changes {
+    const files = this.#files();
+    const place = placeOf(root, endpoint);
+    const entries = plansFor(place).flatMap(wantedBy);
+    const known = [...settingsOf(this.#kept(root)), ...entriesAt(place)];
+    this.#keep({ root, entries, edits: [] });
+    // Git must ignore a file before it has the secret.
+    ignore(filesOf(entries));
+    return this.#put(files, root, known, entries);
+  }
+
+  /** Removes our entries, whatever folder they name. Returns undefined if the checkout is not set up. */
+  remove(root: string): Changes | undefined {
     const kept = this.#kept(root);
-    if (kept === undefined) return undefined;
-    const files: string[] = [];
+    const known = [...settingsOf(kept), ...(existsSync(join(root, '.git')) ? entriesAt(placeOf(root, nowhere)) : [])];
+    const changes = this.#put(this.#files(), root, known, []);
+    rmSync(this.#fileOf(root), { force: true });
+    return kept === undefined && changes.files.length + changes.problems.length === 0 ? undefined : changes;
+  }
+
+  /** Removes our entries from the places of the `known` ones, unless they are wanted here or by another checkout. */
+  #put(files: SettingsFiles, root: string, known: readonly Entry[], wanted: readonly Entry[]): Changes {
+    const others = this.#all().filter((kept) => kept.root !== root && existsSync(kept.root));
+    const projects = known.flatMap(({ at }) => (at?.[0] === 'projects' ? [at[1]] : []));
+    // Claude Code has the servers of all repositories in one file.
+    const isSpared = ([first, project]: Path): boolean =>
+      first === 'projects' && !projects.includes(project as string) && existsSync(project as string);
+    const changed: string[] = [];
     const problems: string[] = [];
-    for (const edit of kept.edits.toReversed()) {
+    for (const file of filesOf(known)) {
+      const isHere = (entry: Entry): boolean => entry.file === file && entry.at !== undefined && !isSpared(entry.at);
+      const own = wanted.filter(isHere);
+      // Worktrees share some files.
+      const shared = callsUs(file) ? others.map(({ entries }) => entries.filter(isHere)) : [];
       try {
-        undo(edit);
-        files.push(edit.file);
+        if (files.put(file, [own, ...shared].find((some) => some.length > 0) ?? [], isSpared)) changed.push(file);
       } catch (error) {
         problems.push(messageOf(error));
       }
     }
-    rmSync(this.#fileOf(root));
-    return { files, problems };
+    stopIgnoring(filesOf(known));
+    return { files: changed, problems };
   }
 
-  #write(root: string, entries: readonly Entry[]): void {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    const edits: Edit[] = [];
-    const save = (): void =>
-      replace(this.#fileOf(root), JSON.stringify({ root, entries, edits } satisfies Kept), 0o600);
-    save();
-    for (const file of new Set(entries.map((entry) => entry.file))) {
-      const own = entries.filter((entry) => entry.file === file);
-      addTo(file, own, (edit) => {
-        edits.push(edit);
-        save();
-      });
+  /** Takes over what earlier releases have recorded about the files. */
+  #files(): SettingsFiles {
+    const files = new SettingsFiles(join(this.#folder, 'origins'));
+    for (const kept of this.#all().filter(({ edits }) => edits.length > 0)) {
+      const edits = kept.edits.filter(({ file }) => filesOf(settingsOf(kept)).includes(file));
+      for (const edit of edits) files.learn(edit.file, originFrom(edit));
+      this.#keep({ ...kept, edits: [] });
     }
+    return files;
+  }
+
+  #keep(kept: Kept): void {
+    if (isDeepStrictEqual(this.#kept(kept.root), kept)) return;
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    replace(this.#fileOf(kept.root), JSON.stringify(kept), 0o600);
+  }
+
+  #all(): readonly Kept[] {
+    const names = existsSync(this.#folder) ? readdirSync(this.#folder).filter((name) => name.endsWith('.json')) : [];
+    return names.flatMap((name) => readOwn<Kept>(join(this.#folder, name)) ?? []);
   }
 
   #kept(root: string): Kept | undefined {
@@ -107,7 +138,7 @@ export class Checkouts {
   }
 }
 
-const proxyProblem =
+export const proxyProblem =
   'Coding agents would send requests to quorate, and its secret, to your HTTP proxy. Set NO_PROXY=127.0.0.1 where they are started.';
 
 /** Reports whether programs would send loopback requests through a proxy. */
@@ -115,54 +146,4 @@ export function isProxied(env: NodeJS.ProcessEnv): boolean {
   const get = (name: string): string => env[name] || env[name.toUpperCase()] || '';
   const isSet = ['http_proxy', 'https_proxy', 'all_proxy'].some((name) => get(name) !== '');
   return isSet && !/(^|[\s,])(\*|127\.0\.0\.(1|0\/8))($|[\s,])/.test(get('no_proxy'));
-}
-
-const placeOf = (root: string, endpoint: Endpoint): Place => ({ endpoint, root, main: mainCheckout(root) });
-
-/** Returns the entries that the checkout's and the user's settings files should contain. */
-function planFor(root: string, endpoint: Endpoint): Plan {
-  if (!isInstalled('curl')) {
-    return {
-      hosts: [],
-      problems: ['The hooks of coding agents need curl. Install it, then run this again.'],
-      entries: [],
-    };
-  }
-  const place = placeOf(root, endpoint);
-  const problems = isProxied(process.env) ? [proxyProblem] : [];
-  const told = hosts.filter((host) => {
-    if (!host.isHere()) return false;
-    const problem = host.problem?.(place) ?? problemOf(root, host.entries(place));
-    if (problem !== undefined) problems.push(`${host.name}: ${problem}`);
-    return problem === undefined;
-  });
-  const entries = told.flatMap((host) => host.entries(place));
-  return { hosts: told, problems, entries: [...ignoring(root, entries), ...entries] };
-}
-
-/** Returns the entry that makes git ignore the settings files in the checkout, because they contain the secret. */
-function ignoring(root: string, entries: readonly Entry[]): readonly Entry[] {
-  const files = new Set(entries.map(({ file }) => relative(root, file)).filter(isWithin));
-  if (files.size === 0) return [];
-  const lines = [...files].map((path) => `/${path}\n`);
-  const value = `# quorate repo, for ${new Checkout(root).name}\n${lines.join('')}`;
-  return [{ file: excludeFile(root), value, isPublic: true }];
-}
-
-function problemOf(root: string, entries: readonly Entry[]): string | undefined {
-  try {
-    for (const entry of entries) {
-      const path = relative(root, entry.file);
-      if (standing(entry) === 'something else') {
-        const name = entry.at?.filter((one) => one !== '').join('.');
-        return `${entry.file} already has a different '${name}'. Remove it, then run this again.`;
-      }
-      if (isWithin(path) && isTracked(root, entry.file)) {
-        return `${path} is committed, and would get a secret. To keep it out of commits: git rm --cached ${path}`;
-      }
-    }
-    return undefined;
-  } catch (error) {
-    return messageOf(error);
-  }
 }

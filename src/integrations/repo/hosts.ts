@@ -2,21 +2,29 @@
  * The supported coding agents: their settings files, and the entries that make them check before each edit. Every hook
  * runs the script from `hook-script.ts`.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import type { Endpoint } from './background.ts';
 import type { Entry } from './files.ts';
 import { caller, type HookMode, hookCommand } from './hook-script.ts';
+import {
+  claudeSwitches,
+  codexRival,
+  codexSwitches,
+  geminiSwitches,
+  homeOf,
+  type Switches,
+} from './settings/switches.ts';
 
 export interface Host {
   readonly name: string;
-  /** A step that the user must perform once in this agent. */
-  readonly next?: string;
   /** Reports whether the user has installed or used this agent. */
   isHere(): boolean;
-  /** Returns why the agent cannot be set up, for problems that checking its entries does not reveal. */
-  problem?(place: Place): string | undefined;
+  /** Returns advice if a server named `quorate` in another file would collide with ours. */
+  rival?(): string | undefined;
+  /** Finds the settings that keep the `hooks` or the tools from working. */
+  switches?(place: Place, hooks: readonly Entry[]): Switches;
   entries(place: Place): readonly Entry[];
 }
 
@@ -27,9 +35,6 @@ export interface Place {
   /** The main worktree. Claude Code stores the MCP servers of all worktrees under this path. */
   readonly main: string;
 }
-
-/** Returns an agent's settings folder: the value of `variable`, or `folder` in the home directory. */
-const homeOf = (variable: string, folder: string): string => process.env[variable] ?? join(homedir(), folder);
 
 /** Reports whether the program is on the `PATH`. */
 export function isInstalled(program: string): boolean {
@@ -47,13 +52,14 @@ const command = (agent: string, { endpoint, root }: Place, mode?: HookMode): str
 const claudeCode: Host = {
   name: 'Claude Code',
   isHere: () => isInstalled('claude') || existsSync(homeOf('CLAUDE_CONFIG_DIR', '.claude')),
+  switches: claudeSwitches,
   entries(place) {
     const file = join(place.root, '.claude/settings.local.json');
     const hooks = [{ type: 'command', command: command('claude', place), timeout: 10 }];
     const edit = [{ type: 'command', command: command('claude', place, 'edit'), timeout: 10 }];
     const start = [{ type: 'command', command: command('claude', place, 'start'), timeout: 10 }];
     const server = { type: 'http', url: address('claude', { ...place, root: place.main }), headers: headers(place) };
-    const own = process.env['CLAUDE_CONFIG_DIR'] ?? homedir();
+    const own = homeOf('CLAUDE_CONFIG_DIR', '');
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       {
@@ -72,30 +78,25 @@ const claudeCode: Host = {
   },
 };
 
-/** Matches a server named `quorate` that this program did not add. */
-const foreignTable =
-  /^\s*\[\s*mcp_servers\s*\.\s*["']?quorate["']?\s*\]\s*\n(?!url = "http:\/\/127\.0\.0\.1:\d+\/mcp\/codex\?in=)/m;
-
 const codex: Host = {
   name: 'Codex',
-  next: 'type /hooks there once, and trust the hooks of quorate',
   isHere: () => isInstalled('codex') || existsSync(homeOf('CODEX_HOME', '.codex')),
-  /** Codex rejects duplicate tables, and merges the user's settings with the project's. */
-  problem({ root }) {
-    const folders = [homeOf('CODEX_HOME', '.codex'), join(root, '.codex')];
-    const files = folders.map((folder) => join(folder, 'config.toml')).filter((file) => existsSync(file));
-    const file = files.find((one) => foreignTable.test(readFileSync(one, 'utf8')));
-    return file && `${file} has a server 'quorate' already. Remove it (codex mcp remove quorate), then run this again.`;
-  },
-  entries(place) {
+  rival: codexRival,
+  switches: codexSwitches,
+  entries(here) {
+    // In a linked worktree, Codex reads the hooks of the main one.
+    const place = { ...here, root: here.main };
     const file = join(place.root, '.codex/hooks.json');
     const hooks = [{ type: 'command', command: command('codex', place), timeout: 10 }];
     // Codex allows these events 3 s, and warns at each start about a hook that asks for more.
     const brief = [{ type: 'command', command: command('codex', place), timeout: 3 }];
     const edit = [{ type: 'command', command: command('codex', place, 'edit'), timeout: 10 }];
     const start = [{ type: 'command', command: command('codex', place, 'start'), timeout: 10 }];
-    const server = `[mcp_servers.quorate]\nurl = ${JSON.stringify(address('codex', place))}\nhttp_headers = { Authorization = "Bearer ${place.endpoint.secret}" }\n`;
-    return [
+    // `codex exec` cancels a tool that is not approved. Those that start other work should still ask.
+    const approved = { approval_mode: 'approve' };
+    const tools = { who_works_here: approved, claim_files: approved, release_files: approved };
+    const server = { url: address('codex', here), http_headers: headers(here), tools };
+    const events = [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: 'apply_patch|mcp__quorate__.*', hooks: edit } },
       { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: '.*(interrupt|close)_agent', hooks } },
@@ -104,14 +105,22 @@ const codex: Host = {
       { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
       { file, at: ['hooks', 'Interrupt', ''], value: { hooks: brief } },
       { file, at: ['hooks', 'SessionEnd', ''], value: { hooks: brief } },
-      { file: join(place.root, '.codex/config.toml'), value: server },
+    ];
+    // It does so only if the worktree has a `.codex` folder too. Older versions read the hooks from there.
+    const copies =
+      here.root === here.main ? [] : events.map((one) => ({ ...one, file: join(here.root, '.codex/hooks.json') }));
+    return [
+      ...events,
+      ...copies,
+      { file: join(here.root, '.codex/config.toml'), at: ['mcp_servers', 'quorate'], value: server },
     ];
   },
 };
 
 const gemini: Host = {
   name: 'Gemini CLI',
-  isHere: () => isInstalled('gemini') || existsSync(join(homedir(), '.gemini')),
+  isHere: () => isInstalled('gemini') || existsSync(join(homeOf('GEMINI_CLI_HOME', ''), '.gemini')),
+  switches: geminiSwitches,
   entries(place) {
     const file = join(place.root, '.gemini/settings.json');
     const hooks = [{ type: 'command', command: command('gemini', place), timeout: 10_000 }];
