@@ -122,6 +122,12 @@ export class Checkout {
     return name.startsWith(this.#prefix) ? name.slice(this.#prefix.length) : name;
   }
 
+  /** Returns today's form of a stored name. Earlier releases named nested repositories apart, and kept all case. */
+  renamed(name: string): string {
+    if (!name.startsWith(`${this.name}/`)) return name;
+    return this.#nameOf({ path: this.root, rest: name.slice(this.name.length) }) ?? name;
+  }
+
   /** What the names of this checkout's files begin with. */
   get #prefix(): string {
     this.#start ??= this.#nameOf({ path: this.root, rest: '/**' })?.slice(0, -2) ?? `${this.name}/`;

@@ -167,11 +167,14 @@ export class Sessions {
     const { session, edits } = known;
     if (pid !== undefined) known.pid = pid;
     if (root !== undefined) session.checkout = new Checkout(root);
-    const again = claims.map(({ paths, purpose, isEdit }) =>
-      (isEdit ? edits.add(paths) : session.holdNamed(paths, purpose)).catch(() => session.lose(paths)),
-    );
+    const renamed = (names: readonly string[]): string[] =>
+      names.map((name) => session.checkout?.renamed(name) ?? name);
+    const again = claims.map(({ paths: kept, purpose, isEdit }) => {
+      const paths = renamed(kept);
+      return (isEdit ? edits.add(paths) : session.holdNamed(paths, purpose)).catch(() => session.lose(paths));
+    });
     await Promise.all(again);
-    session.lose(lost);
+    session.lose(renamed(lost));
   }
 
   #forget(id: string): void {

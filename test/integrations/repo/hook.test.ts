@@ -1,7 +1,7 @@
 /** The hook of coding agents by HTTP: one file has one editor, whatever tool it uses, and nobody else's words get through raw. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
@@ -303,6 +303,20 @@ it('goes on with the same sessions when the server starts again', async () => {
   await tell('one', 'Stop');
   expect(await edit('two', 'a.ts')).toBeUndefined();
   expect(await edit('two', 'docs/a.md')).toContain('claude-one');
+});
+
+it('goes on with claims that an earlier release named after a nested repository', async () => {
+  const inner = new Checkout(join(root, 'lib'));
+  mkdirSync(join(inner.root, '.git'), { recursive: true });
+  await tell('one', 'Stop', { cwd: inner.root }, `&pid=${process.pid}`);
+  await sessions.get('one')?.holdNamed([`${inner.name}/docs/`], 'write');
+  await tell('one', 'Stop', { cwd: inner.root });
+  await expect.poll(() => readFileSync(join(folder, 'sessions.json'), 'utf8')).toContain(inner.name);
+  await server.stop();
+  await expect.poll(() => mesh.coordination.claims()).toEqual([]);
+  server = await serve();
+  await expect.poll(() => mesh.coordination.claims()).toHaveLength(1);
+  expect(await edit('two', 'lib/docs/a.md')).toContain('claude-one holds lib/docs/ (write)');
 });
 
 it('understands agents that send null or nothing where they have no value', async () => {
