@@ -10,7 +10,6 @@ import type { Value } from '../index.ts';
 import { writeCertificate } from './certificate-file.ts';
 import type { CliCommand } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
-import { withValueFile } from './value-file.ts';
 
 /** The notice is printed only if no reply or error has arrived within this time. */
 const noticeAfterMs = 200;
@@ -18,7 +17,6 @@ const noticeAfterMs = 200;
 export function asking(operation: Operation): CliCommand {
   return {
     ...operation,
-    ...withValueFile(operation),
     async run(input, { terminal, interrupted, json, node, typed }) {
       const { client } = await chooseNode(node, { mustBeNamed: operation.isAboutNode === true });
       const notice = json ? undefined : operation.notice?.(readable(input));

@@ -1,12 +1,12 @@
 /** Reads and writes certificate files. Writes JSON, and reads both JSON and the bytes of `encodeCertificate`. */
-import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
+import { decodeText } from '../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import type { Certificate } from '../certificates.ts';
-import { parseMessage } from '../control/json.ts';
+import { jsonFault } from '../control/json-faults.ts';
+import type { Shell } from '../control/shell/terminal.ts';
 import type { Value } from '../index.ts';
-
-/** Larger than any certificate, in either format. */
-const maxFileBytes = 64 * 1024 * 1024;
+import { readBytes, sourceOf } from './input.ts';
 
 /** Writes a certificate that a node sent. Throws `INVALID_ARGUMENT` when the file cannot be written. */
 export async function writeCertificate(file: string, certificate: Value): Promise<void> {
@@ -27,16 +27,14 @@ export async function writeCertificate(file: string, certificate: Value): Promis
  * Reads a certificate. Throws `INVALID_ARGUMENT` if the file cannot be read, and `CERTIFICATE_INVALID` if it does not
  * contain a certificate.
  */
-export async function readCertificate(file: string): Promise<Certificate> {
+export async function readCertificate(file: string, shell: Shell): Promise<Certificate> {
   const { certificateFromJson, decodeCertificate } = await import('../certificates.ts');
-  let bytes: Buffer;
-  try {
-    const { size } = statSync(file);
-    if (size > maxFileBytes) throw new Error(`it has ${size} bytes, too many for a certificate`);
-    bytes = readFileSync(file);
-  } catch (cause) {
-    throw new QuorateError('INVALID_ARGUMENT', `${file} cannot be read: ${messageOf(cause)}.`, { file }, { cause });
-  }
-  if (!/^\s*\{/.test(bytes.subarray(0, 64).toString('latin1'))) return decodeCertificate(bytes);
-  return certificateFromJson(parseMessage(bytes.toString('utf8'))?.value);
+  const bytes = await readBytes(file, shell);
+  // In every encoding of JSON, only a byte order mark, white space and zero bytes come before the brace.
+  if (!/^[\s\0\xef\xbb\xbf\xfe\xff]*\{/.test(bytes.toString('latin1', 0, 64))) return decodeCertificate(bytes);
+  const text = decodeText(bytes, sourceOf(file));
+  const fault = jsonFault(text);
+  if (fault === undefined) return certificateFromJson(JSON.parse(text));
+  const message = `The certificate in ${sourceOf(file)} is not valid JSON at line ${fault.line}, column ${fault.column}: ${fault.cause}.`;
+  throw new QuorateError('CERTIFICATE_INVALID', message, { reason: 'malformed' });
 }

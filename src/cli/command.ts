@@ -6,7 +6,9 @@ import { type Command, Option } from 'commander';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
 import type { Shell } from '../control/shell/terminal.ts';
+import { paint } from '../control/text.ts';
 import { exitCodes } from './exit-codes.ts';
+import { checkOneReader, readText } from './input.ts';
 import { reportError } from './output.ts';
 
 export interface CommandContext extends Shell {
@@ -20,6 +22,8 @@ export interface CommandContext extends Shell {
 export interface CliCommand<Of extends Fields = Fields> extends Signature<Of> {
   /** Whether the command works without a running node. */
   readonly isOffline?: boolean;
+  /** The field that `--from-file` takes from a file, because the system limits an argument to about 128 KiB. */
+  readonly largeField?: string;
   /** Replaces the usage line that is generated from the fields. */
   readonly usage?: string;
   /** Printed after the flags. */
@@ -37,10 +41,10 @@ export function command<Of extends Fields>(declared: CliCommand<Of>): CliCommand
 class FieldOption extends Option {
   readonly #field: string;
 
-  constructor(field: string, { usage, help, isRequired }: Fields[string]) {
-    super(usage, help);
+  constructor(field: string, kind: Fields[string]) {
+    super(kind.usage, helpOf(kind));
     this.#field = field;
-    this.makeOptionMandatory(isRequired);
+    this.makeOptionMandatory(kind.isRequired);
   }
 
   override attributeName(): string {
@@ -48,11 +52,13 @@ class FieldOption extends Option {
   }
 }
 
+const helpOf = ({ help, piped }: Fields[string]): string => (piped ? `${help}; '-' reads standard input` : help);
+
 const isArgument = ({ usage }: Fields[string]): boolean => !usage.startsWith('--');
 
 /** Adds the command to its group. Calls `exit` with the exit code after the command has run. */
 export function addCommand(group: Command, declared: CliCommand, shell: Shell, exit: (code: number) => void): void {
-  const { name, summary, hint, input, isDefault = false, isOffline = false, usage, help } = declared;
+  const { name, summary, hint, input, isDefault = false, isOffline = false, usage, help, largeField } = declared;
   const built = group
     .command(name.split(' ').at(-1) ?? name, { isDefault })
     .description(summary)
@@ -62,8 +68,11 @@ export function addCommand(group: Command, declared: CliCommand, shell: Shell, e
   }
   built.option('--json', 'print JSON, one value per line');
   for (const [field, kind] of Object.entries(input)) {
-    if (isArgument(kind)) built.argument(kind.usage, kind.help);
+    if (isArgument(kind)) built.argument(kind.usage, helpOf(kind));
     else built.addOption(new FieldOption(field, kind));
+  }
+  if (largeField !== undefined) {
+    built.option('--from-file', `the ${largeField} is the path of a file with JSON or plain text`);
   }
   if (hint !== undefined) built.showHelpAfterError(`(${hint}; add --help for usage)`);
   if (usage !== undefined) built.usage(usage);
@@ -72,10 +81,12 @@ export function addCommand(group: Command, declared: CliCommand, shell: Shell, e
 }
 
 async function run(declared: CliCommand, built: Command, shell: Shell): Promise<number> {
-  const { node, json = false } = built.opts<{ readonly node?: string; readonly json?: boolean }>();
+  const { node, json = false, fromFile } = built.opts<{ node?: string; json?: boolean; fromFile?: boolean }>();
   try {
     const typed = typedFor(declared, built);
-    return await declared.run(await inputFrom(declared, typed), { ...shell, json, node, typed });
+    const input = await inputFrom(declared, typed, filesOf(declared, typed, fromFile === true), shell);
+    if (!json) noteQuotedJson(declared, input, shell);
+    return await declared.run(input, { ...shell, json, node, typed });
   } catch (error) {
     const { reason } = shell.interrupted;
     if (error === reason && !isQuorateError(reason)) return exitCodes.interrupted;
@@ -92,14 +103,46 @@ function typedFor({ input, arrange }: CliCommand, built: Command): Typed {
   return arrange?.(typed, built.parent?.args ?? []) ?? typed;
 }
 
+/** Returns the file of each field that is read from one, or from standard input. */
+function filesOf({ input, largeField }: CliCommand, typed: Typed, fromFile: boolean): ReadonlyMap<string, string> {
+  const piped = Object.keys(typed).filter((name) => input[name]?.piped && String(typed[name]) === '-');
+  const files = new Map(piped.map((name) => [name, '-']));
+  if (fromFile && largeField !== undefined) {
+    const file = typed[largeField];
+    if (typeof file !== 'string') {
+      throw new QuorateError('INVALID_ARGUMENT', `--from-file needs the path of a file in place of the ${largeField}.`);
+    }
+    files.set(largeField, file);
+  }
+  checkOneReader([...files.values()]);
+  return files;
+}
+
 /** Parses and validates the arguments. Throws `INVALID_ARGUMENT` if they are not valid. */
-async function inputFrom(declared: CliCommand, typed: Typed): Promise<Input<Fields>> {
+async function inputFrom(
+  declared: CliCommand,
+  typed: Typed,
+  files: ReadonlyMap<string, string>,
+  shell: Shell,
+): Promise<Input<Fields>> {
   const input: Record<string, unknown> = {};
   for (const [name, word] of Object.entries(typed)) {
+    const [field, file] = [declared.input[name], files.get(name)];
     if (word === undefined) continue;
-    input[name] = typeof word === 'boolean' ? word : await declared.input[name]?.parse(...[word].flat());
+    if (file !== undefined && field?.piped) input[name] = field.piped(await readText(file, shell));
+    else input[name] = typeof word === 'boolean' ? word : field?.parse(...[word].flat());
   }
   return checkInput(declared, input);
+}
+
+/** Warns of JSON inside quotes that the shell passed on, as cmd.exe does. It is valid as plain text, so it is sent. */
+function noteQuotedJson({ input: fields }: CliCommand, input: Input<Fields>, { terminal }: Shell): void {
+  for (const [name, value] of Object.entries(input)) {
+    if (!fields[name]?.piped || typeof value !== 'string') continue;
+    if (!/^['‘“][[{]/.test(value) || !/^[\]}]['’”]$/.test(value.trimEnd().slice(-2))) continue;
+    const note = `The ${name} is taken as plain text, because it has quotes around it. For JSON, remove them, or pipe it in with '-'.`;
+    terminal.err(`${paint.yellow(note)}\n`);
+  }
 }
 
 /** Replaces library calls in an error message with the equivalent commands. */

@@ -9,6 +9,7 @@ import type { Terminal } from '../control/shell/terminal.ts';
 import { currentLine } from '../deprecated/command-line.ts';
 import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
+import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover, restore } from './commands/backup.ts';
 import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
@@ -22,6 +23,7 @@ import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
 import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
+import { checkArguments } from './input.ts';
 import { reportError } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
@@ -30,6 +32,7 @@ const special: readonly CliCommand[] = [doctor, lock, claim, claims, top];
 function commandsOf(operation: Operation): readonly CliCommand[] {
   const own = special.find(({ name }) => name === operation.name);
   if (own !== undefined) return [own];
+  if (operation.name === 'tasks add') return [addTasks(operation)];
   return operation.text === undefined ? [] : [asking(operation)];
 }
 
@@ -104,6 +107,11 @@ function explainMistakes(program: Command, args: readonly string[]): void {
 export async function runCli(line: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
   const { args, problem } = currentLine(line);
   if (problem !== undefined) return reportError(terminal, line.includes('--json'), problem);
+  try {
+    checkArguments(line);
+  } catch (error) {
+    return reportError(terminal, line.includes('--json'), error);
+  }
   let code: number = exitCodes.ok;
   const exit = (value: number): void => {
     code = value;

@@ -1,9 +1,11 @@
 /** Input fields of operations: their types, their command-line syntax and their help texts. */
 import * as v from 'valibot';
+import { withoutMark } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { parseMessage, preview } from './json.ts';
+import { parseMessage } from './json.ts';
+import { jsonFault } from './json-faults.ts';
 import { parseTerms } from './terms.ts';
 
 type Schema<T> = v.GenericSchema<unknown, T>;
@@ -13,6 +15,8 @@ export interface Kind<T> {
   readonly schema: Schema<T>;
   /** Converts command-line words to a value. The schema validates the result. */
   parse(...words: string[]): unknown;
+  /** Converts the text of standard input to a value. With it, the command line reads standard input for `-`. */
+  readonly piped?: (text: string) => unknown;
   /** The JSON Schema of the value, where it cannot be derived from `schema`. */
   readonly jsonSchema?: Readonly<Record<string, unknown>>;
 }
@@ -122,6 +126,16 @@ const isCount = ([name, count]: Counts[number]): boolean =>
 /** A list of words, separated by spaces. */
 export const words: Kind<readonly string[]> = { schema: v.array(text.schema), parse: (...typed) => typed };
 
+/** Returns the lines that are not empty. An empty list could be taken for "all", so it is refused. */
+function items(piped: string): string[] {
+  const found = piped.split('\n').flatMap((line) => line.trim() || []);
+  if (found.length > 0) return found;
+  throw new QuorateError('INVALID_ARGUMENT', 'Standard input is empty. It must have one item on each line.');
+}
+
+/** A list of words, or from standard input one on each line. */
+export const wordsOrLines: Kind<readonly string[]> = { ...words, piped: items };
+
 /** Accepts names with a number each, written as `a=5,b=3`. A name without a number gets `fallback`. */
 export function counts(fallback?: number): Kind<Counts> {
   return {
@@ -139,15 +153,18 @@ export function counts(fallback?: number): Kind<Counts> {
 }
 
 /** Any value, written as JSON or as plain text. */
-export const json: Kind<Exclude<Value, undefined>> = { schema: v.any(), parse: parseJson };
+export const json: Kind<Exclude<Value, undefined>> = { schema: v.any(), parse: parseJson, piped: parseJson };
 
-/** Parses JSON or plain text. Throws `INVALID_ARGUMENT` for text that starts like JSON but is not valid. */
+/** Parses JSON or plain text. Throws `INVALID_ARGUMENT` for text that is meant as JSON but is not valid. */
 export function parseJson(typed: string): Value {
-  const parsed = parseMessage(typed);
+  const clean = withoutMark(typed);
+  const parsed = parseMessage(clean);
   if (parsed !== undefined) return parsed.value;
+  const { line = 1, column = 1, cause = 'it is too large', near = '' } = jsonFault(clean) ?? {};
   throw new QuorateError(
     'INVALID_ARGUMENT',
-    `This begins like JSON, but is not valid; check quotes and braces: ${preview(typed, 1_000)}`,
+    `This begins like JSON, but is not valid at line ${line}, column ${column}: ${cause}.\nNear: ${near}\nIf it is meant as plain text, write it as a JSON string.`,
+    { line, column },
   );
 }
 
@@ -162,6 +179,7 @@ export const criteria: Kind<Criteria> = {
     ],
   },
   parse: (...terms) => parseTerms(terms),
+  piped: (all) => parseTerms(/^\s*[[{]/.test(all) ? [all] : items(all)),
 };
 
 /** Declares `--certificate`. The node receives true, and the command line writes the certificate to the file. */

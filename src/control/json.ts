@@ -4,6 +4,7 @@
  */
 import { describeThrown } from '../base/thrown.ts';
 import type { Value } from '../base/value.ts';
+import { isMeantAsJson } from './json-faults.ts';
 
 export function toJson(value: unknown, indent?: number): string {
   const text = JSON.stringify(plain(value), undefined, indent) ?? 'null';
@@ -29,14 +30,14 @@ function plain(value: unknown): unknown {
 }
 
 /**
- * Parses a message as JSON, or else returns it as plain text. Returns undefined for text that starts like JSON but is
+ * Parses a message as JSON, or else returns it as plain text. Returns undefined for text that is meant as JSON but is
  * not valid, so that a missing quote is reported instead of sent.
  */
 export function parseMessage(typed: string): { readonly value: Value } | undefined {
   try {
     return { value: JSON.parse(typed) as Value };
   } catch {
-    return /^\s*[[{"]/.test(typed) ? undefined : { value: typed };
+    return isMeantAsJson(typed) ? undefined : { value: typed };
   }
 }
 

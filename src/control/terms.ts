@@ -5,6 +5,7 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
+import { jsonFault } from './json-faults.ts';
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
 
@@ -83,11 +84,12 @@ function parseJson(text: string): Criteria {
   try {
     return JSON.parse(text) as Criteria;
   } catch (cause) {
+    const fault = jsonFault(text);
+    if (fault === undefined) throw cause;
     throw new QuorateError(
       'INVALID_CRITERIA',
-      `These criteria begin like JSON, but are not valid: ${cause instanceof Error ? cause.message : cause}.`,
+      `These criteria begin like JSON, but are not valid at line ${fault.line}, column ${fault.column}: ${fault.cause}.`,
       { text },
-      { cause },
     );
   }
 }

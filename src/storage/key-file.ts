@@ -8,6 +8,7 @@
 import { createHash, createPrivateKey } from 'node:crypto';
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeText } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import { type Clock, realClock } from '../base/runtime/clock.ts';
@@ -54,7 +55,7 @@ async function readKey(file: string): Promise<Identity | undefined> {
       throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
     }
     if (size > maxKeyFileBytes) throw damaged(file);
-    return identityIn(await handle.readFile('utf8'), file);
+    return identityIn(await handle.readFile(), file);
   } finally {
     await handle.close();
   }
@@ -65,11 +66,11 @@ function toPem(seed: Uint8Array): string {
   return `-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`;
 }
 
-/** Parses the text of a key file. Throws `KEY_INVALID`. */
-export function identityIn(text: string, file: string): Identity {
+/** Parses a key file. Throws `KEY_INVALID`. */
+export function identityIn(content: Uint8Array, file: string): Identity {
   let der: Buffer;
   try {
-    der = createPrivateKey(text).export({ format: 'der', type: 'pkcs8' });
+    der = createPrivateKey(decodeText(content, file)).export({ format: 'der', type: 'pkcs8' });
   } catch (cause) {
     throw damaged(file, cause);
   }

@@ -273,6 +273,8 @@ describe('quorate propose, vote, proposals and verify', () => {
     expect(err).toContain('quorate vote p1 accept');
 
     const proved = await run('verify', certificate, '--local', mesh.id);
+    writeFileSync(file('utf-16.json'), `\ufeff${readFileSync(certificate, 'utf8')}`, 'utf16le');
+    expect(await run('verify', file('utf-16.json'), '--local', mesh.id)).toEqual(proved);
     expect(proved).toMatchObject({ code: exitCodes.ok, out: expect.stringMatching(/^genuine, .*\nproposal p1: /) });
     const binary = file('decision.cert');
     writeFileSync(binary, encodeCertificate(certificateFromJson(JSON.parse(readFileSync(certificate, 'utf8')))));

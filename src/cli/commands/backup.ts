@@ -11,6 +11,7 @@ import { quote, upWords } from '../../control/shell/join-line.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { asFile } from '../input.ts';
 import { load } from '../load.ts';
 
 export const backup = command({
@@ -55,7 +56,7 @@ export const restore = command({
   name: 'restore',
   summary: 'create a data directory from a backup',
   input: {
-    file: argument('<file>', "a file from 'quorate backup'", text),
+    file: argument('<file>', "a file from 'quorate backup'; '-' reads standard input", text),
     dataDir: requiredOption('--data-dir <dir>', 'the directory to create', text),
     validator: option(
       '--validator <alone|new>',
@@ -64,9 +65,11 @@ export const restore = command({
     ),
   },
   isOffline: true,
-  async run({ file, dataDir, validator }, { terminal, json }) {
+  async run({ file, dataDir, validator }, { terminal, interrupted, json }) {
     const { restoreDataDir } = await import('../../admin.ts');
-    const { id, mesh, zone } = await restoreDataDir(file, dataDir, given({ validator }));
+    const { id, mesh, zone } = await asFile(file, { terminal, interrupted }, (path) =>
+      restoreDataDir(path, dataDir, given({ validator })),
+    );
     const start = startLine(dataDir, mesh, zone);
     const elsewhere = mesh === undefined ? ' Add --mesh if it was in a mesh other than the default one.' : '';
     const text = `${dataDir} is node ${id} now. Start it: ${start}${elsewhere}\nA program uses it with dataDir: ${JSON.stringify(resolve(dataDir))}.`;
@@ -80,17 +83,16 @@ export const recover = command({
   summary: 'continue a mesh from one validator',
   input: {
     dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
-    backup: option('--backup <file>', "a file from 'quorate backup'", text),
+    backup: option('--backup <file>', "a file from 'quorate backup'; '-' reads standard input", text),
     load: option('--load <module...>', "a module that exports the mesh's state machines as 'machines'", words),
   },
   isOffline: true,
-  async run({ dataDir, backup: file, load: paths = [] }, { terminal, json }) {
+  async run({ dataDir, backup: file, load: paths = [] }, { terminal, interrupted, json }) {
     const { recoverDataDir } = await import('../../admin.ts');
     const machines = (await Promise.all(paths.map(load))).flatMap((module) => module.machines ?? []);
-    const { id, mesh, zone, group, asOf, losses } = await recoverDataDir(dataDir, {
-      machines,
-      ...given({ backup: file }),
-    });
+    const { id, mesh, zone, group, asOf, losses } = await (file === undefined
+      ? recoverDataDir(dataDir, { machines })
+      : asFile(file, { terminal, interrupted }, (path) => recoverDataDir(dataDir, { machines, backup: path })));
     const state =
       asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
     const lines = [

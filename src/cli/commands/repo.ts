@@ -17,6 +17,7 @@ import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { addresses } from '../addresses.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { isStandardInput } from '../input.ts';
 
 const help = `
 Sets up the coding agents in this repository to check before each edit. An edit
@@ -56,6 +57,11 @@ export const repo = command({
     if (action === 'remove') {
       await withProcessLock(shell, () => remove(background, checkouts, here.root, shell));
       return exitCodes.ok;
+    }
+    if (isStandardInput(networkKeyFile)) {
+      const why =
+        'The key is read again at each start of the background process, so it needs a file, not standard input.';
+      throw new QuorateError('INVALID_ARGUMENT', why);
     }
     const joining = given({ listen, bootstrap, networkKeyFile: networkKeyFile && resolve(networkKeyFile) });
     const { started, setUp } = await withProcessLock(shell, async () => {

@@ -21,9 +21,9 @@ import { toJson } from '../../control/json.ts';
 import { given, type Input } from '../../control/operation.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
 import { invocation, isLoopback, joinLine } from '../../control/shell/join-line.ts';
-import { networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
+import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
 import { readable } from '../../control/shell/readable.ts';
-import type { Terminal } from '../../control/shell/terminal.ts';
+import type { Shell, Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
 import type { CallContext, Logger, Mesh, MeshOptions } from '../../index.ts';
 import type { Own, ToolServer } from '../../integrations/mcp/serve.ts';
@@ -158,7 +158,7 @@ function reporter(terminal: Terminal, json: boolean): Report {
 }
 
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
-function meshOptions(options: Options, logger: Logger): MeshOptions {
+function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
   const { validators, f, group, found, durable, trustChanges } = options;
   const coordination = {
@@ -172,13 +172,21 @@ function meshOptions(options: Options, logger: Logger): MeshOptions {
   };
   const chosen = { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
   const discover = options.ephemeral ? false : undefined;
-  const networkKey = readNetworkKey(options.networkKeyFile);
+  const { networkKeyFile: keyFile } = options;
+  const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
   return {
     mode: options.hybrid ? 'hybrid' : 'cluster',
     logger,
     logLevel: options.log ?? 'warn',
     ...given({ ...chosen, discover, networkKey, coordination: given(coordination) }),
   } as MeshOptions;
+}
+
+/** Reads the key or the token from standard input, if its file is `-`. */
+async function pipedSecret({ networkKeyFile, httpTokenFile }: Options, shell: Shell): Promise<string> {
+  const files = [networkKeyFile, httpTokenFile];
+  checkOneReader(files);
+  return files.some(isStandardInput) ? readText('-', shell) : '';
 }
 
 async function run(options: Options, { terminal, interrupted, json }: CommandContext): Promise<number> {
@@ -198,7 +206,8 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
     error: log('error', paint.red),
   };
   const modules = await Promise.all((options.load ?? []).map(load));
-  const settings = meshOptions(options, logger);
+  const piped = await pipedSecret(options, { terminal, interrupted });
+  const settings = meshOptions(options, logger, piped);
   const measured = options.metrics && (await import('../../integrations/web/metrics.ts')).measured();
   const machines = modules.flatMap((module) => module.machines ?? []);
   const coordination = { ...settings.coordination, machines };
@@ -218,7 +227,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   let isLoaded = modules.length === 0;
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
   try {
-    web = await serveSites({ health }, await sitesOf(options, mesh, measured, logger));
+    web = await serveSites({ health }, await sitesOf(options, mesh, measured, logger, piped));
     const { serveControl } = await import('../../admin.ts');
     const control =
       options.control === false ? undefined : await serveControl(mesh, given({ bootstrap: settings.bootstrap }));
@@ -256,7 +265,13 @@ function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
 }
 
 /** Returns the sites to serve over HTTP, each with its address. */
-async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefined, logger: Logger): Promise<Site[]> {
+async function sitesOf(
+  options: Options,
+  mesh: Mesh,
+  measured: Measured | undefined,
+  logger: Logger,
+  piped: string,
+): Promise<Site[]> {
   const { health, metrics, dashboard, dashboardChanges = false, bootstrap } = options;
   const sites: Site[] = [];
   if (health !== undefined) sites.push({ at: health, routes: {} });
@@ -269,7 +284,9 @@ async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefi
     const { apiSite } = await import('../../integrations/http/site.ts');
     const { httpTokenFile: tokenFile, httpAdmin: admin, httpOrigins: origins } = options;
     const onError = ({ message }: Error): void => logger.warn(message, { part: 'http' });
-    sites.push(apiSite(options.http, mesh, { tokenFile, admin, origins, onError }));
+    sites.push(
+      apiSite(options.http, mesh, { tokenFile, ...(isStandardInput(tokenFile) && { piped }), admin, origins, onError }),
+    );
   }
   return sites;
 }

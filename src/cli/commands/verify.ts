@@ -16,7 +16,7 @@ import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const input = {
-  file: argument('<file>', 'a certificate, from --certificate or encodeCertificate', text),
+  file: argument('<file>', "a certificate, from --certificate or encodeCertificate; '-' reads standard input", text),
   validators: option('--validators <ids>', 'the node ids that founded the group: id,id,…', names),
   f: option('--f <n>', 'how many of them may be malicious (default: the most that they can tolerate)', wholeFrom(0)),
   mesh: option('--mesh <name>', 'name of the mesh (default: default)', text, () => 'default'),
@@ -28,9 +28,9 @@ export const verify = command({
   summary: 'check a certificate offline',
   input,
   isOffline: true,
-  async run({ file, ...trusted }, { terminal, json }) {
+  async run({ file, ...trusted }, { terminal, interrupted, json }) {
     const trust = trustOf(trusted);
-    terminal.out(await prove(await readCertificate(file), trust, json));
+    terminal.out(await prove(await readCertificate(file, { terminal, interrupted }), trust, json));
     return exitCodes.ok;
   },
 });

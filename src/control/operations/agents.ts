@@ -34,6 +34,7 @@ const isName = (terms: readonly string[]): boolean => terms.length === 1 && /^[^
 const agentOrCriteria: typeof criteria = {
   ...criteria,
   parse: (...terms) => (isName(terms) ? { id: terms[0] } : criteria.parse(...terms)),
+  piped: (all) => (isName([all.trim()]) ? { id: all.trim() } : criteria.piped?.(all)),
 };
 
 export const agents = operation({

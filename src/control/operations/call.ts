@@ -3,18 +3,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import {
-  argument,
-  criteria,
-  flag,
-  json,
-  milliseconds,
-  oneOf,
-  option,
-  parseJson,
-  requiredOption,
-  text,
-} from '../field.ts';
+import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOption, text } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
@@ -30,7 +19,6 @@ type OneOfAll =
   | { readonly agent: string; readonly ok: false; readonly error: { readonly code: string; readonly message: string } };
 
 const strategies = ['nearestHealthy', 'leastLoaded', 'roundRobin', 'random', 'sameZone'] as const;
-const maxStdinBytes = 4 * 1024 * 1024;
 
 const how = {
   strategy: option('--strategy <name>', `how --where chooses: ${strategies.join(', ')}`, oneOf(...strategies)),
@@ -48,10 +36,7 @@ export const call = operation({
   summary: 'call an agent and print its reply',
   input: {
     agent: argument('[agent]', 'id of the agent; leave it out with --where', text),
-    message: argument('[message]', "JSON, or plain text; '-' reads standard input", {
-      ...json,
-      parse: async (typed) => parseJson(typed === '-' ? await readStdin() : typed),
-    }),
+    message: argument('[message]', 'JSON, or plain text', json),
     where: option(
       '--where <terms...>',
       'call the best agent that matches, e.g. --where capabilities=summarise --',
@@ -172,18 +157,3 @@ async function* callAll(
 }
 
 const refused = (why: string): QuorateError => new QuorateError('INVALID_ARGUMENT', why);
-
-async function readStdin(): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxStdinBytes) {
-      throw new QuorateError('PAYLOAD_TOO_LARGE', `The message on standard input is over ${maxStdinBytes} bytes.`, {
-        maxBytes: maxStdinBytes,
-      });
-    }
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString('utf8');
-}

@@ -1,10 +1,24 @@
 /** Operations on task queues. */
 
+import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { explainThrown } from '../../base/thrown.ts';
+import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, flag, json, names, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
+import {
+  argument,
+  flag,
+  json,
+  type Kind,
+  names,
+  oneOf,
+  option,
+  text,
+  timeout,
+  wholeFrom,
+  wordsOrLines,
+} from '../field.ts';
 import { plainValue, preview } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { answerTo } from '../overview/acts.ts';
@@ -24,6 +38,21 @@ type Task = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['task
 
 const key = argument('<key>', 'the key of the task', text);
 const timeoutMs = timeout();
+
+/** How a new task is handled. */
+const handling = {
+  priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
+  after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
+  group: option('--group <name>', 'its tenant or model: groups take turns, and each has its limits', text),
+  delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
+  attempts: option('--attempts <n>', 'maximum number of attempts, including the first (default 5)', wholeFrom(1)),
+  backoffMs: option('--backoff <ms>', 'the pause after the first failure; it doubles (default 1000)', wholeFrom(0)),
+};
+
+const keyedInputs: Kind<readonly { readonly key: string; readonly input: Exclude<Value, undefined> }[]> = {
+  schema: v.array(v.strictObject({ key: text.schema, input: json.schema })),
+  parse: json.parse,
+};
 
 /** Giving back a task that has already ended has no effect. */
 const heldTasks = new HeldByClients<Task>((task) => task.giveBack());
@@ -147,18 +176,23 @@ export const tasks: readonly Operation[] = [
         'the key of the task (default: random); an existing key is not added again, and is an error if the input differs',
         text,
       ),
-      priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
-      after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
-      group: option('--group <name>', 'its tenant or model: groups take turns, and each has its limits', text),
-      delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
-      attempts: option('--attempts <n>', 'maximum number of attempts, including the first (default 5)', wholeFrom(1)),
-      backoffMs: option('--backoff <ms>', 'the pause after the first failure; it doubles (default 1000)', wholeFrom(0)),
+      ...handling,
       replace: option('--replace', 'replace the task with this key; with --delay, this debounces', flag),
       timeoutMs,
     },
     run: (mesh, { queue: name, timeoutMs: within, ...task }, { signal }) =>
       mesh.coordination.tasks(name).add(task, { timeoutMs: within, signal }),
     text: (added) => `${added}\n`,
+  }),
+  operation({
+    name: 'tasks add-all',
+    audience: 'local',
+    summary: 'add tasks in order, each under its key',
+    input: { queue, tasks: argument('<tasks>', 'the key and input of each', keyedInputs), ...handling, timeoutMs },
+    async run(mesh, { queue: name, tasks: given, timeoutMs: within, ...shared }, { signal }) {
+      const all = given.map((task) => ({ ...shared, ...task }));
+      await mesh.coordination.tasks(name).add(all, { timeoutMs: within, signal });
+    },
   }),
   operation({
     name: 'tasks retry',
@@ -179,7 +213,7 @@ export const tasks: readonly Operation[] = [
     audience: 'applications',
     reply: replies.nothing,
     summary: 'cancel tasks, and the tasks that depend on them',
-    input: { queue, keys: argument('<keys...>', 'the keys of the tasks', words), timeoutMs },
+    input: { queue, keys: argument('<keys...>', 'the keys of the tasks', wordsOrLines), timeoutMs },
     async run(mesh, { queue: name, keys, ...options }, { signal }) {
       const tasks = mesh.coordination.tasks(name);
       const wereOpen = await Promise.all(keys.map((one) => tasks.cancel(one, { ...options, signal })));
@@ -195,7 +229,7 @@ export const tasks: readonly Operation[] = [
     summary: 'delete tasks that have ended, and free their space',
     input: {
       queue,
-      keys: argument('[keys...]', 'the keys of the tasks', words),
+      keys: argument('[keys...]', 'the keys of the tasks', wordsOrLines),
       ended: option('--ended', 'all done, failed and cancelled tasks', flag),
       state: option(
         '--state <state>',

@@ -37,7 +37,7 @@ const atOnce = 100;
 const name = argument('<name>', 'the name of the variable', text);
 
 /** The command line sends its word, because only the kind of the variable says whether `1` is a number or a choice. */
-const valueOrWord: Kind<Exclude<Value, undefined>> = { schema: json.schema, parse: text.parse };
+const valueOrWord: Kind<Exclude<Value, undefined>> = { ...json, parse: text.parse, piped: (all) => all.trim() };
 
 const writing = {
   timeoutMs: timeout(),

@@ -3,6 +3,7 @@
  * argument, because other users can see arguments and shells keep them in their history.
  */
 import { readFileSync, statSync } from 'node:fs';
+import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { isOpenToOthers } from '../../base/system.ts';
 
@@ -13,15 +14,15 @@ export function readNetworkKey(file: string | undefined, env: NodeJS.ProcessEnv 
   if (file === undefined) {
     const key = env[networkKeyVariable]?.trim();
     if (key === undefined || key === '') return undefined;
-    return checked(key, `the environment variable ${networkKeyVariable}`);
+    return networkKeyIn(key, `the environment variable ${networkKeyVariable}`);
   }
   let text: string;
   let mode: number;
   try {
-    text = readFileSync(file, 'utf8');
+    text = decodeText(readFileSync(file), file);
     mode = statSync(file).mode;
   } catch (cause) {
-    const why = messageOf(cause);
+    const why = messageOf(cause).replace(/\.$/, '');
     throw new QuorateError('KEY_INVALID', `The network key file cannot be read: ${why}.`, { file }, { cause });
   }
   if (isOpenToOthers(mode)) {
@@ -31,10 +32,12 @@ export function readNetworkKey(file: string | undefined, env: NodeJS.ProcessEnv 
       { file },
     );
   }
-  return checked(text.trim(), file);
+  return networkKeyIn(text, file);
 }
 
-function checked(key: string, source: string): string {
+/** Throws `KEY_INVALID` if the text is not a key. */
+export function networkKeyIn(text: string, source: string): string {
+  const key = text.trim();
   if (/^[0-9a-fA-F]{64}$/.test(key)) return key;
   throw new QuorateError(
     'KEY_INVALID',

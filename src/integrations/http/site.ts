@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
 import type { Place, Site } from '../web/sites.ts';
@@ -14,14 +15,16 @@ const maxConnections = 2_048;
 
 interface ApiOptions extends Omit<HttpOptions, 'token'> {
   readonly tokenFile: string | undefined;
+  /** What standard input had, if the file is `-`. */
+  readonly piped?: string | undefined;
 }
 
-export function apiSite(at: Place, mesh: Mesh, { tokenFile: given, ...options }: ApiOptions): Site {
+export function apiSite(at: Place, mesh: Mesh, { tokenFile: given, piped, ...options }: ApiOptions): Site {
   const fromEnvironment = process.env[variable]?.trim() ?? '';
   const tokenFile = given ?? (fromEnvironment === '' ? ownTokenFile(mesh.status().dataDir) : undefined);
-  const token = tokenFile === undefined ? fromEnvironment : readToken(tokenFile);
+  const token = piped?.trim() ?? (tokenFile === undefined ? fromEnvironment : readToken(tokenFile));
   const answer = httpHandler(mesh, { ...options, token });
-  const api = { path: '/v1', tokenIn: tokenFile ?? `$${variable}` };
+  const api = { path: '/v1', tokenIn: piped === undefined ? (tokenFile ?? `$${variable}`) : 'standard input' };
   return { at, api, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };
 }
 
@@ -41,9 +44,9 @@ function ownTokenFile(dataDir: string | undefined): string {
 
 function readToken(file: string): string {
   try {
-    return readFileSync(file, 'utf8').trim();
+    return decodeText(readFileSync(file), file).trim();
   } catch (cause) {
-    const message = `The token file cannot be read: ${messageOf(cause)}. Write a secret into it, such as the output of 'openssl rand -hex 32'.`;
+    const message = `The token file cannot be read: ${messageOf(cause).replace(/\.$/, '')}. Write a secret into it, such as the output of 'openssl rand -hex 32'.`;
     throw new QuorateError('INVALID_ARGUMENT', message, { file }, { cause });
   }
 }

@@ -153,7 +153,7 @@ async function restoreStores(file: string, data: NodeData, dataDir: string, isNe
 
 /** Returns, for each group that this node validated (by its file name), whether it was the only validator. */
 function decidedAlone(files: NodeFiles): ReadonlyMap<string, boolean> {
-  const { id } = identityIn(Buffer.from(files[keyName] ?? []).toString(), keyName);
+  const { id } = identityIn(Buffer.from(files[keyName] ?? []), keyName);
   const alone = new Map<string, boolean>();
   for (const [name, log] of Object.entries(files)) {
     if (!name.endsWith(logName)) continue;

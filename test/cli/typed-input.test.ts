@@ -1,0 +1,233 @@
+/** The forms in which people type, pipe and save input. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import fc from 'fast-check';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { serveControl } from '../../src/admin.ts';
+import { decodeLines } from '../../src/base/encoding/text.ts';
+import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { jsonFault } from '../../src/control/json-faults.ts';
+import { readNetworkKey } from '../../src/control/shell/network-key.ts';
+import { createMesh, type Mesh } from '../../src/index.ts';
+import { loadOrCreateIdentity } from '../../src/storage/key-file.ts';
+import { quiet } from '../mesh/mesh-nodes.ts';
+import { run, runUntil } from './ran.ts';
+import { runtimeFolder } from './runtime-folder.ts';
+
+const runtime = runtimeFolder('quorate-input-');
+let mesh: Mesh;
+beforeAll(async () => {
+  mesh = await createMesh({ name: 'here', logger: quiet });
+  await mesh.registry.register({ id: 'echo', handler: (message) => message });
+  await serveControl(mesh);
+});
+afterEach(() => vi.restoreAllMocks());
+afterAll(async () => {
+  await mesh.stop();
+  runtime.remove();
+});
+
+const asStdin = (stream) => vi.spyOn(process, 'stdin', 'get').mockReturnValue(stream);
+function piped(bytes: string | Buffer, ...args: string[]) {
+  asStdin(Readable.from([Buffer.from(bytes)]));
+  return run(...args);
+}
+function saved(bytes: string | Buffer, name = 'saved') {
+  writeFileSync(join(runtime.path, name), bytes, { mode: 0o600 });
+  return join(runtime.path, name);
+}
+let queues = 0;
+const newQueue = () => `q${++queues}`;
+const tasksOf = async (queue: string) =>
+  Object.fromEntries((await Array.fromAsync(mesh.coordination.tasks(queue).list())).map((one) => [one.key, one.input]));
+
+const le = (text: string) => Buffer.from(text, 'utf16le');
+const encodings = { 'UTF-8': (text) => Buffer.from(text), 'UTF-16LE': le, 'UTF-16BE': (text) => le(text).swap16() };
+const forms = Object.entries(encodings).flatMap(([name, encode]) =>
+  ['', '\ufeff'].flatMap((mark) =>
+    ['\n', '\r\n'].map((end) => ({
+      name: `${name}${mark && ', BOM'}${end === '\n' ? '' : ', CRLF'}`,
+      encode: (text: string): Buffer => encode(mark + text.replaceAll('\n', end)),
+    })),
+  ),
+);
+
+const texts: [string, unknown][] = [
+  ['{\n"a": "Zoë 🐛"\n}\n', { a: 'Zoë 🐛' }],
+  ['{"a":"上一个任务还没有完成，请稍后再试。"}', { a: '上一个任务还没有完成，请稍后再试。' }],
+  ['Привет', 'Привет'],
+  ['请稍后再试\n', '请稍后再试\n'],
+  ['one\ntwo\n', 'one\ntwo\n'],
+  ['7', 7],
+];
+const plain = [
+  ...['[bug] Fix login', '[1] first', '[bug][ui] Fix a[0]', '[bug]: 500', '[ ] to do', '"Login" fails'],
+  ...['{name} is missing', '“Hello”', `'{"a":1}'`, 'a real \ufffd', './a.txt\0./src/b.txt\0', ''],
+];
+/** What is sent, and the value that arrives or the error. A string is also typed as an argument. */
+const table: [name: string, sent: string | Buffer, expected: unknown][] = [
+  ...forms.flatMap(({ name, encode }) => texts.map(([text, value]) => [`${name}: ${text}`, encode(text), value])),
+  ...[
+    ...plain.map((text) => [text, text]),
+    ['"-"', '-'],
+    ['"a\\r\\n"', 'a\r\n'],
+    ['\ufeff{"a":1}', { a: 1 }],
+    ['{a:1}', /line 1, column 2: a has no double quotes\. If the shell/],
+    ['[a,b]', /column 2: a has no double quotes/],
+    ['{\\"a\\":1}', /column 2: a quote has a backslash/],
+    ['{“a”:1}', /column 2: it has curly quotes/],
+    ['{"a":"b”}', /column 8: it has curly quotes/],
+    ["{'a':1}", /column 2: it has single quotes/],
+    ['{\n "a": 1,\n}', /line 3, column 1: a comma before \}/],
+    ['[1 // one\n]', /column 4: JSON has no comments/],
+    ['{"a":True}', /column 6: JSON has no True/],
+    ['{"a":"C:\\dir"}', /column 9: a backslash/],
+    ['{"a":\u00a01}', /column 6: .* U\+00A0/],
+    ['{"a":1', /column 7: it ends where the closing \}/],
+    ['"a": 1', /column 4: the end must come here/],
+    ['{"a":1}\n{"a":2}\n', /line 2, column 1: .*--lines/],
+    ['[1]\n[2]\n', /line 2, column 1: .*--lines/],
+  ].map(([text, expected]) => [text, text, expected]),
+  ['Latin-1', Buffer.from('{\n"a":"Zoë"}', 'latin1'), /line 2, column 8: the byte 0xEB is not valid UTF-8/],
+  ['UTF-32', Buffer.from('fffe000061000000', 'hex'), /UTF-32/],
+  ['UTF-16, cut off', le('\ufeffab🐛').subarray(0, -2), /column 3: .*half a character/],
+];
+
+it.each(table)('call and tasks add: %j', async (_, sent, expected) => {
+  const ways = [
+    (...args) => piped(sent, ...args, '-'),
+    ...(typeof sent === 'string' ? [(...args) => run(...args, sent)] : []),
+  ];
+  const fromFile = (...args) => run(...args, saved(sent), '--from-file');
+  for (const send of [...ways, fromFile]) {
+    const queue = newQueue();
+    const added = await send('tasks', 'add', queue, '--key', 'k');
+    const called = send === fromFile ? undefined : await send('call', '--json', 'echo');
+    if (expected instanceof RegExp) {
+      expect(added).toMatchObject({ code: exitCodes.usage, err: expect.stringMatching(expected) });
+      if (called) expect(JSON.parse(called.err).error.message).toMatch(expected);
+    } else if (called) expect(JSON.parse(called.out)).toEqual(expected);
+    expect(await tasksOf(queue)).toEqual(expected instanceof RegExp ? {} : { k: expected });
+  }
+});
+
+it('warns of JSON that is still in its quotes', async () => {
+  expect((await run('call', 'echo', "'{a:1}'")).err).toContain('taken as plain text');
+});
+
+it('finds a fault in exactly the texts that JSON.parse refuses', () => {
+  const edits = fc.tuple(fc.json(), fc.nat(), fc.nat(2), fc.constantFrom('', ...'{}[]",:\\ \n\t0.-eu'));
+  const property = fc.property(edits, ([json, seed, cut, put]) => {
+    const at = seed % (json.length + 1);
+    const text = json.slice(0, at) + put + json.slice(at + cut);
+    if (jsonFault(text) === undefined) JSON.parse(text);
+    else expect(() => JSON.parse(text)).toThrow();
+  });
+  fc.assert(property, { seed: 1, numRuns: 2_000 });
+});
+
+describe('standard input', () => {
+  it('carries a message of many MiB', async () => {
+    const message = 'page '.repeat(1_000_000);
+    expect((await piped(message, 'call', 'echo', '-')).out === `${message}\n`).toBe(true);
+  });
+
+  it('gives values, criteria and lists', async () => {
+    await piped(le('{"a":1}'), 'map', 'set', 'm', 'k', '-');
+    expect((await mesh.coordination.map('m').get('k'))?.value).toEqual({ a: 1 });
+    expect((await piped(le('id=echo\r\n'), 'call', 'hi', '--where', '-')).out).toBe('hi\n');
+    expect((await piped('\n', 'call', 'hi', '--where', '-')).err).toContain('is empty');
+    expect((await piped('', 'call', '-', '--where', '-')).err).toContain('only once');
+    await mesh.coordination.tasks('list').add(['a', 'b c'].map((key) => ({ key, input: 1 })));
+    await piped(le('a\r\nb c\r\n'), 'tasks', 'cancel', 'list', '-');
+    expect((await mesh.coordination.tasks('list').get('b c'))?.state).toBe('cancelled');
+  });
+
+  it('says that it waits for a terminal, and ends on Ctrl-C', async () => {
+    asStdin(Object.assign(new PassThrough(), { isTTY: true }));
+    const interrupt = new AbortController();
+    const ran = await runUntil(interrupt.signal, () => setImmediate(() => interrupt.abort()), 'call', 'echo', '-');
+    expect(ran).toMatchObject({ code: exitCodes.interrupted, err: expect.stringContaining('Ctrl-D') });
+  });
+});
+
+it.each(forms)('keys in $name', async ({ encode }) => {
+  expect(readNetworkKey(saved(encode(`${'ab'.repeat(32)}\n`)))).toBe('ab'.repeat(32));
+  const { id } = await loadOrCreateIdentity(runtime.path);
+  const pem = readFileSync(join(runtime.path, 'node.key'), 'utf8');
+  saved(encode(pem), 'node.key');
+  expect((await loadOrCreateIdentity(runtime.path)).id).toBe(id);
+  saved(pem, 'node.key');
+});
+
+describe('tasks add --lines', () => {
+  const numbers = (count: number) => Array.from({ length: count }, (_, at) => `${at + 1}\n`).join('');
+  const keyed = (key: string, count: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`${key}-${at + 1}`, at + 1]));
+
+  it.each(forms)('reads $name, however it is cut into chunks', async ({ encode }) => {
+    const bytes = encode('{"a":"上🐛"}\n\n"Zoë"\n3');
+    for (const size of [1, 3, bytes.length]) {
+      const queue = newQueue();
+      const starts = [...bytes.keys()].filter((at) => at % size === 0);
+      asStdin(Readable.from(starts.map((at) => bytes.subarray(at, at + size))));
+      const { out } = await run('tasks', 'add', queue, '--lines', '-', '--key', 'k');
+      expect(out).toBe(`Added 3 tasks to '${queue}': lines 1 to 4, keys k-1 to k-4.\n`);
+      expect(await tasksOf(queue)).toEqual({ 'k-1': { a: '上🐛' }, 'k-3': 'Zoë', 'k-4': 3 });
+    }
+  });
+
+  it.each([
+    ['{a:1}', /Line 1101 .* column 2/],
+    ['"Zoë"', /line 1101, column 4: the byte 0xEB/],
+  ])('stops at the line %s, and goes on without doubles', async (bad, problem) => {
+    const queue = newQueue();
+    const file = saved(Buffer.from(`${numbers(1_100)}${bad}\n1102\n`, 'latin1'));
+    const { code, err } = await run('tasks', 'add', queue, '--lines', file);
+    expect([code, err]).toEqual([exitCodes.usage, expect.stringMatching(problem)]);
+    expect(err).toMatch(/Added 1,000 tasks.*Added 1,100 tasks/s);
+    const [flags = '', key = ''] = /--key (\w+) --from-line 1101/.exec(err) ?? [];
+    expect(await tasksOf(queue)).toEqual(keyed(key, 1_100));
+    await run('tasks', 'add', queue, '--lines', saved(numbers(1_102)), ...flags.split(' '));
+    expect(await tasksOf(queue)).toEqual(keyed(key, 1_102));
+  });
+
+  it('names the line that the queue refuses', async () => {
+    await mesh.coordination.tasks('taken').add({ key: 'k-300', input: 'other' });
+    const { err } = await piped(numbers(400), 'tasks', 'add', 'taken', '--lines', '-', '--key', 'k', '--json');
+    const { code, data } = JSON.parse(err).error;
+    expect([code, data]).toMatchObject(['ALREADY_EXISTS', { line: 300, added: 299, nextLine: 300, key: 'k' }]);
+    expect(await tasksOf('taken')).toEqual({ ...keyed('k', 299), 'k-300': 'other' });
+  });
+
+  it('adds lines as they come, and says after Ctrl-C how far it came', async () => {
+    const [stdin, interrupt] = [new PassThrough(), new AbortController()];
+    asStdin(stdin);
+    const ran = runUntil(interrupt.signal, () => undefined, 'tasks', 'add', 'slow', '--lines', '-', '--key', 'k');
+    stdin.write(numbers(2));
+    await expect.poll(() => tasksOf('slow'), { timeout: 20_000 }).toEqual(keyed('k', 2));
+    interrupt.abort();
+    expect(await ran).toMatchObject({ code: exitCodes.interrupted, err: expect.stringContaining('--from-line 3') });
+  });
+
+  it('names the lines whose outcome is unknown when the node goes away', async () => {
+    await using other = await createMesh({ name: 'other', logger: quiet });
+    const [control, stdin] = [await serveControl(other), new PassThrough()];
+    asStdin(stdin);
+    const onProgress = () => void control.stop();
+    const args = ['tasks', 'add', 'q', '--lines', '-', '--node', 'other', '--key', 'k'];
+    const ran = runUntil(new AbortController().signal, onProgress, ...args);
+    stdin.end(numbers(1_500));
+    expect((await ran).err).toMatch(/Lines 1001 to 1500 may have been added.*--key k --from-line 1001/s);
+  });
+
+  it('refuses a line without an end before it fills the memory', async () => {
+    const endless = Readable.from(
+      (function* () {
+        for (yield Buffer.from('1234\n'); ; ) yield Buffer.alloc(100, 'x');
+      })(),
+    );
+    await expect(Array.fromAsync(decodeLines(endless, 'it', 1_000))).rejects.toThrow('Line 2 of it has over 1000');
+  });
+});
