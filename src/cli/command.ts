@@ -4,6 +4,7 @@
 
 import { type Command, Option } from 'commander';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { aroundJson } from '../control/json-faults.ts';
 import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
 import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
@@ -84,8 +85,9 @@ async function run(declared: CliCommand, built: Command, shell: Shell): Promise<
   const { node, json = false, fromFile } = built.opts<{ node?: string; json?: boolean; fromFile?: boolean }>();
   try {
     const typed = typedFor(declared, built);
-    const input = await inputFrom(declared, typed, filesOf(declared, typed, fromFile === true), shell);
-    if (!json) noteQuotedJson(declared, input, shell);
+    const files = filesOf(declared, typed, fromFile === true);
+    const input = await inputFrom(declared, typed, files, shell);
+    if (!json) noteDoubts(declared, input, files, shell);
     return await declared.run(input, { ...shell, json, node, typed });
   } catch (error) {
     const { reason } = shell.interrupted;
@@ -103,8 +105,10 @@ function typedFor({ input, arrange }: CliCommand, built: Command): Typed {
   return arrange?.(typed, built.parent?.args ?? []) ?? typed;
 }
 
-/** Returns the file of each field that is read from one, or from standard input. */
-function filesOf({ input, largeField }: CliCommand, typed: Typed, fromFile: boolean): ReadonlyMap<string, string> {
+/** The file of each field that is read from one, or from standard input. */
+type Files = ReadonlyMap<string, string>;
+
+function filesOf({ input, largeField }: CliCommand, typed: Typed, fromFile: boolean): Files {
   const piped = Object.keys(typed).filter((name) => input[name]?.piped && String(typed[name]) === '-');
   const files = new Map(piped.map((name) => [name, '-']));
   if (fromFile && largeField !== undefined) {
@@ -119,12 +123,7 @@ function filesOf({ input, largeField }: CliCommand, typed: Typed, fromFile: bool
 }
 
 /** Parses and validates the arguments. Throws `INVALID_ARGUMENT` if they are not valid. */
-async function inputFrom(
-  declared: CliCommand,
-  typed: Typed,
-  files: ReadonlyMap<string, string>,
-  shell: Shell,
-): Promise<Input<Fields>> {
+async function inputFrom(declared: CliCommand, typed: Typed, files: Files, shell: Shell): Promise<Input<Fields>> {
   const input: Record<string, unknown> = {};
   for (const [name, word] of Object.entries(typed)) {
     const [field, file] = [declared.input[name], files.get(name)];
@@ -135,13 +134,14 @@ async function inputFrom(
   return checkInput(declared, input);
 }
 
-/** Warns of JSON inside quotes that the shell passed on, as cmd.exe does. It is valid as plain text, so it is sent. */
-function noteQuotedJson({ input: fields }: CliCommand, input: Input<Fields>, { terminal }: Shell): void {
+/** Warns of values that are valid as plain text, and so are sent, but were probably not meant that way. */
+function noteDoubts({ input: fields }: CliCommand, input: Input<Fields>, files: Files, { terminal }: Shell): void {
   for (const [name, value] of Object.entries(input)) {
     if (!fields[name]?.piped || typeof value !== 'string') continue;
-    if (!/^['‘“][[{]/.test(value) || !/^[\]}]['’”]$/.test(value.trimEnd().slice(-2))) continue;
-    const note = `The ${name} is taken as plain text, because it has quotes around it. For JSON, remove them, or pipe it in with '-'.`;
-    terminal.err(`${paint.yellow(note)}\n`);
+    const around = aroundJson(value);
+    const warn = (note: string): void => terminal.err(`${paint.yellow(note)}\n`);
+    if (around !== undefined) warn(`The ${name} is taken as plain text. If it is meant as JSON, remove ${around}.`);
+    if (value === '' && files.has(name)) warn(`The ${name} is empty.`);
   }
 }
 

@@ -17,6 +17,15 @@ export function isMeantAsJson(typed: string): boolean {
   return /^[[{"]/.test(rest) && [first, rest.split('\n', 1)[0] as string].every((one) => !firstFault(one));
 }
 
+/** For plain text: names what stands around something that looks like JSON, or returns undefined. */
+export function aroundJson(text: string): string | undefined {
+  const [start, end] = [text.slice(0, 4_096), text.trimEnd().slice(-8)];
+  // cmd.exe passes single quotes on.
+  if (/^['‘“][[{]/.test(start) && /[\]}]['’”]$/.test(end)) return 'the quotes around it';
+  if (/^```(json)?\s+[[{]/.test(start) && /[\]}]\s+```$/.test(end)) return 'the Markdown fence';
+  return /^(\/\/.*\n)+[[{]/.test(start) && /[\]}]$/.test(end) ? 'the comment' : undefined;
+}
+
 export interface JsonFault extends Position {
   /** What is wrong, as a clause. */
   readonly cause: string;
@@ -116,7 +125,7 @@ function causeOf(text: string, at: number, expected: Expected, previous: string,
     return `it has the invisible character U+${rest.codePointAt(0)?.toString(16).toUpperCase().padStart(4, '0')}`;
   }
   if (expected === 'the end' && /^[[{"]/.test(rest)) {
-    return "a second value follows the first. For a task from each line, use 'tasks add --lines'";
+    return "a second value follows the first. JSON Lines are read by 'tasks add --lines', and must end with LF or CRLF";
   }
   if (expected === 'a value' && /^(True|False|None|NaN|-?Infinity|undefined|TRUE|FALSE|NULL)$/.test(found)) {
     return `JSON has no ${found}, only numbers, true, false and null`;

@@ -19,7 +19,7 @@ const runtime = runtimeFolder('quorate-input-');
 let mesh: Mesh;
 beforeAll(async () => {
   mesh = await createMesh({ name: 'here', logger: quiet });
-  await mesh.registry.register({ id: 'echo', handler: (message) => message });
+  await mesh.registry.register('echo', (message) => message);
   await serveControl(mesh);
 });
 afterEach(() => vi.restoreAllMocks());
@@ -112,8 +112,16 @@ it.each(table)('call and tasks add: %j', async (_, sent, expected) => {
   }
 });
 
-it('warns of JSON that is still in its quotes', async () => {
-  expect((await run('call', 'echo', "'{a:1}'")).err).toContain('taken as plain text');
+it.each([
+  ["'{a:1}'", 'the quotes'],
+  ['```json\n{"a":1}\n```\n', 'the Markdown fence'],
+  ['// exported\n{"a":1}\n', 'the comment'],
+  ['', 'is empty'],
+])('%j is sent as plain text, with a warning', async (text, warning) => {
+  expect(await piped(text, 'call', 'echo', '-')).toMatchObject({
+    out: `${text}\n`,
+    err: expect.stringContaining(warning),
+  });
 });
 
 it('finds a fault in exactly the texts that JSON.parse refuses', () => {

@@ -32,6 +32,7 @@ import { anyPlace, place, type Site, type SiteServer, serveSites } from '../../i
 import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { checkOneReader, isStandardInput, readText } from '../input.ts';
 import { type Loaded, load } from '../load.ts';
 
 /** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
