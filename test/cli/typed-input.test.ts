@@ -28,7 +28,7 @@ afterAll(async () => {
   runtime.remove();
 });
 
-const asStdin = (stream) => vi.spyOn(process, 'stdin', 'get').mockReturnValue(stream);
+const asStdin = (stream: Readable) => vi.spyOn(process, 'stdin', 'get').mockReturnValue(stream as never);
 function piped(bytes: string | Buffer, ...args: string[]) {
   asStdin(Readable.from([Buffer.from(bytes)]));
   return run(...args);
@@ -43,7 +43,11 @@ const tasksOf = async (queue: string) =>
   Object.fromEntries((await Array.fromAsync(mesh.coordination.tasks(queue).list())).map((one) => [one.key, one.input]));
 
 const le = (text: string) => Buffer.from(text, 'utf16le');
-const encodings = { 'UTF-8': (text) => Buffer.from(text), 'UTF-16LE': le, 'UTF-16BE': (text) => le(text).swap16() };
+const encodings = {
+  'UTF-8': (text: string) => Buffer.from(text),
+  'UTF-16LE': le,
+  'UTF-16BE': (text: string) => le(text).swap16(),
+};
 const forms = Object.entries(encodings).flatMap(([name, encode]) =>
   ['', '\ufeff'].flatMap((mark) =>
     ['\n', '\r\n'].map((end) => ({
@@ -66,7 +70,7 @@ const plain = [
   ...['{name} is missing', '“Hello”', `'{"a":1}'`, 'a real \ufffd', './a.txt\0./src/b.txt\0', ''],
 ];
 /** What is sent, and the value that arrives or the error. A string is also typed as an argument. */
-const table: [name: string, sent: string | Buffer, expected: unknown][] = [
+const table = [
   ...forms.flatMap(({ name, encode }) => texts.map(([text, value]) => [`${name}: ${text}`, encode(text), value])),
   ...[
     ...plain.map((text) => [text, text]),
@@ -92,14 +96,14 @@ const table: [name: string, sent: string | Buffer, expected: unknown][] = [
   ['Latin-1', Buffer.from('{\n"a":"Zoë"}', 'latin1'), /line 2, column 8: the byte 0xEB is not valid UTF-8/],
   ['UTF-32', Buffer.from('fffe000061000000', 'hex'), /UTF-32/],
   ['UTF-16, cut off', le('\ufeffab🐛').subarray(0, -2), /column 3: .*half a character/],
-];
+] as [name: string, sent: string | Buffer, expected: unknown][];
 
 it.each(table)('call and tasks add: %j', async (_, sent, expected) => {
   const ways = [
-    (...args) => piped(sent, ...args, '-'),
-    ...(typeof sent === 'string' ? [(...args) => run(...args, sent)] : []),
+    (...args: string[]) => piped(sent, ...args, '-'),
+    ...(typeof sent === 'string' ? [(...args: string[]) => run(...args, sent)] : []),
   ];
-  const fromFile = (...args) => run(...args, saved(sent), '--from-file');
+  const fromFile = (...args: string[]) => run(...args, saved(sent), '--from-file');
   for (const send of [...ways, fromFile]) {
     const queue = newQueue();
     const added = await send('tasks', 'add', queue, '--key', 'k');
