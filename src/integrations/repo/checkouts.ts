@@ -77,7 +77,9 @@ export class Checkouts {
   /** Removes our entries, whatever folder they name. Returns undefined if the checkout is not set up. */
   remove(root: string): Changes | undefined {
     const kept = this.#kept(root);
-    const known = [...settingsOf(kept), ...(existsSync(join(root, '.git')) ? entriesAt(placeOf(root, nowhere)) : [])];
+    // With a record, git is not asked: it fails in a worktree whose main checkout has moved.
+    const main = kept === undefined ? mainCheckout(root) : root;
+    const known = [...settingsOf(kept), ...entriesAt({ endpoint: nowhere, root, main })];
     const changes = this.#put(this.#files(), root, known, []);
     rmSync(this.#fileOf(root), { force: true });
     return kept === undefined && changes.files.length + changes.problems.length === 0 ? undefined : changes;
@@ -103,7 +105,11 @@ export class Checkouts {
         problems.push(messageOf(error));
       }
     }
-    stopIgnoring(filesOf(known));
+    try {
+      stopIgnoring(filesOf(known));
+    } catch (error) {
+      problems.push(messageOf(error));
+    }
     return { files: changed, problems };
   }
 

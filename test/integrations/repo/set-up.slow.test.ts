@@ -96,6 +96,16 @@ it('gives the main checkout the hooks of Codex for as long as a worktree needs t
   for (const tree of [root, one, two]) expect(readdirSync(tree)).toEqual(['.git']);
 });
 
+it('is removed from a worktree that git no longer understands', () => {
+  const tree = join(folder, 'tree');
+  git(root, 'worktree', 'add', '--quiet', tree);
+  checkouts.setUp(tree, endpoint);
+  renameSync(root, join(folder, 'moved'));
+  expect(checkouts.remove(tree)?.problems).toEqual([expect.stringContaining('git failed')]);
+  expect(readdirSync(tree)).toEqual(['.git']);
+  expect(checkouts.roots()).toEqual([]);
+});
+
 it('leaves the server of another repository alone', () => {
   const other = join(folder, 'other');
   git(folder, 'init', '--quiet', other);

@@ -97,7 +97,8 @@ export class SettingsFiles {
     const known = this.#origins.get(realPath(file));
     const first = known === undefined || origin.isNew ? origin : known;
     const empties = [...(known?.empties ?? []), ...origin.empties];
-    this.#keep(realPath(file), { ...first, empties, mode: origin.mode | (known?.mode ?? 0) });
+    const folder = first.folder ?? this.#folderOf(realPath(file));
+    this.#keep(realPath(file), { ...first, folder, empties, mode: origin.mode | (known?.mode ?? 0) });
   }
 
   /**
