@@ -53,14 +53,28 @@ async function begin(model: Model, program: Program, prompt: string, ended: Prom
   };
 }
 
+interface More {
+  readonly options?: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+}
+
 /** Starts `gemini --prompt`, which has one turn. */
-export function geminiPrompt(model: Model, cwd: string, ...options: readonly string[]): Promise<GeminiTurn> {
+export function geminiPrompt(model: Model, cwd: string, { options = [], env }: More = {}): Promise<GeminiTurn> {
   const prompt = `Do task ${randomUUID()}.`;
-  const program = new Program(cwd, [...command, ...options, '--prompt', prompt], envFor(model));
+  const program = new Program(cwd, [...command, ...options, '--prompt', prompt], { ...envFor(model), ...env });
   return begin(model, program, prompt, program.done());
 }
 
-/** Starts a turn in the mode for editors, whose process outlives the turn. */
+/** Starts the interactive client, whose process outlives the turn. `script` gives it a terminal. */
+export function geminiInTerminal(model: Model, cwd: string): Promise<GeminiTurn> {
+  const prompt = `Do task ${randomUUID()}.`;
+  const line = `stty cols 120 rows 40; exec ${command.join(' ')} --prompt-interactive '${prompt}'`;
+  const program = new Program(cwd, ['script', '-qec', line, '/dev/null'], { ...envFor(model), TERM: 'xterm' });
+  const shown = program.until('the answer', () => program.output.includes('Done.') || undefined);
+  return begin(model, program, prompt, shown);
+}
+
+/** Starts a turn in the mode for editors, which speaks the Agent Client Protocol. */
 export async function geminiInEditor(model: Model, cwd: string): Promise<GeminiTurn> {
   const text = `Do task ${randomUUID()}.`;
   const server = new Server(cwd, [...command, '--acp'], envFor(model));

@@ -5,9 +5,11 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { connectControl } from '../../src/control/client.ts';
+import { controlDirectory, controlSockets } from '../../src/control/directory.ts';
 import { isAlive } from '../../src/control/shell/process-state.ts';
 import { codexExec, codexSession, configureCodex, trustHooks } from './codex.ts';
-import { configureGemini, geminiInEditor, geminiPrompt } from './gemini.ts';
+import { configureGemini, geminiInEditor, geminiInTerminal, geminiPrompt } from './gemini.ts';
 import { type Model, startModel, type Turn } from './model.ts';
 import { Program, until } from './programs.ts';
 
@@ -81,15 +83,18 @@ async function keepsApart(model: Model, files: Files, start: typeof geminiPrompt
   await turn.end();
 }
 
-async function killBackground({ root }: Files): Promise<void> {
-  const { pid } = JSON.parse(await quorate(root, 'status', '--json')) as { pid: number };
-  assert.ok(pid > 1, 'quorate status names no process');
+async function killBackground(): Promise<void> {
+  const [socket] = controlSockets(controlDirectory());
+  assert.ok(socket, 'The background process has no control socket.');
+  const client = await connectControl(socket);
+  const { pid } = client.greeting;
+  client.close();
   process.kill(pid, 'SIGKILL');
   await until('the background process to end', () => (isAlive(pid) ? undefined : true));
 }
 
 async function warnsWhenDown(app: Files, turn: Turn): Promise<void> {
-  await killBackground(app);
+  await killBackground();
   await app.edits(turn, a);
   assert.match(await turn.end(), /quorate does not answer/);
 }
@@ -208,15 +213,45 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
 
   async 'gemini: files are free when a turn ends and its process lives on'() {
     const { model, app } = await protectedRepository();
-    const [turn, other] = [await geminiInEditor(model, app.root), await codexExec(model, app.root)];
+    const [turn, other] = [await geminiInTerminal(model, app.root), await codexExec(model, app.root)];
     await app.edits(turn, a);
     await app.isRefused(other, a, 'gemini');
     await turn.end();
-    await app.edits(other, a);
+    // The terminal shows the answer before the hook has run.
+    const deadline = performance.now() + 20_000;
+    while (performance.now() < deadline && /Not edited/.test(await other.edit(a, app.line(a), 'free')));
+    assert.equal(app.line(a), 'free');
   },
 
   async 'gemini: it warns when the background process is down'() {
     const { model, app } = await protectedRepository();
     await warnsWhenDown(app, await geminiPrompt(model, app.root));
+  },
+
+  // docs/coding-agents.md names the following gaps. If a client closes one, the page must change.
+
+  async 'gap: codex runs no hook that the user has not trusted'() {
+    const { model, app } = await repository();
+    await quorate(app.root, 'repo');
+    const vouched = '--dangerously-bypass-hook-trust';
+    await app.edits(await codexExec(model, app.root, vouched), a);
+    await app.isRefused(await codexExec(model, app.root, vouched), a, 'codex');
+    await app.edits(await codexExec(model, app.root), a);
+  },
+
+  async 'gap: gemini --skip-trust runs no hooks in an untrusted folder'() {
+    const { model, app } = await protectedRepository();
+    configureGemini([]);
+    await app.edits(await codexExec(model, app.root), a);
+    await app.edits(await geminiPrompt(model, app.root, { options: ['--skip-trust'] }), a);
+    const env = { GEMINI_CLI_TRUST_WORKSPACE: 'true' };
+    await app.isRefused(await geminiPrompt(model, app.root, { env }), a, 'codex');
+  },
+
+  async 'gap: gemini --acp runs no hook before an edit'() {
+    const { model, app } = await protectedRepository();
+    await app.edits(await codexExec(model, app.root), a);
+    await app.isRefused(await codexExec(model, app.root), a, 'codex');
+    await app.edits(await geminiInEditor(model, app.root), a);
   },
 };
