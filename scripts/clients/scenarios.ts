@@ -159,7 +159,9 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async 'codex: files are free when a session ends and its process lives on'() {
     const { model, app } = await protectedRepository();
     const [session, other] = [await codexSession(model, app.root), await codexExec(model, app.root)];
-    await app.edits(await session.turn(), a);
+    const turn = await session.turn();
+    assert.match(await turn.claim(a), /You hold src\/a.txt/);
+    await turn.end(); // A claim outlasts the turn, so only the end of the session can free the file.
     await app.isRefused(other, a, 'codex');
     await session.end();
     await app.edits(other, a);
