@@ -49,10 +49,16 @@ export class Program {
     });
   }
 
-  /** Closes the program's input, and resolves with its output once it has succeeded. */
-  async done(): Promise<string> {
-    this.child.stdin.end();
+  /** Closes the program's input, and resolves with its output once it has ended. */
+  async exited(): Promise<string> {
+    this.closeInput();
     await this.#closed;
+    return this.output;
+  }
+
+  /** Like `exited`, but rejects if the program has failed. */
+  async done(): Promise<string> {
+    await this.exited();
     if (this.child.exitCode !== 0) throw this.#ended();
     return this.output;
   }

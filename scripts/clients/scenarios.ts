@@ -17,8 +17,8 @@ const [a, b] = ['src/a.txt', 'src/b.txt'];
 
 const git = (cwd: string, ...words: readonly string[]): Promise<string> =>
   new Program(cwd, ['git', '-c', 'user.name=check', '-c', 'user.email=check@example.com', ...words]).done();
-const quorate = (cwd: string, ...words: readonly string[]): Promise<string> =>
-  new Program(cwd, ['node', join(import.meta.dirname, '../../src/cli/main.ts'), ...words]).done();
+const quorate = (cwd: string, command: string): Program =>
+  new Program(cwd, ['node', join(import.meta.dirname, '../../src/cli/main.ts'), command]);
 
 /** A checkout whose files have one line each. */
 class Files {
@@ -34,9 +34,9 @@ class Files {
   }
 
   /** Does what a user does: runs `quorate repo`, and trusts the hooks in Codex. */
-  async setUp(): Promise<readonly unknown[]> {
-    await quorate(this.root, 'repo');
-    return trustHooks(this.root);
+  async setUp(): Promise<void> {
+    await quorate(this.root, 'repo').done();
+    await trustHooks(this.root);
   }
 
   async edits(turn: Pick<Turn, 'edit'>, path: string, spelled = path): Promise<void> {
@@ -109,9 +109,12 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await app.edits(direct, b);
   },
 
-  async 'codex: it has no complaint about the hooks'() {
+  async 'codex: it has no complaint about the hooks, and doctor sees whether it trusts them'() {
     const { app } = await repository();
-    assert.deepEqual(await app.setUp(), []);
+    await quorate(app.root, 'repo').done();
+    assert.match(await quorate(app.root, 'doctor').exited(), /trust the hooks/);
+    assert.deepEqual(await trustHooks(app.root), []);
+    assert.match(await quorate(app.root, 'doctor').done(), /✓.*Codex/);
   },
 
   async 'codex: a linked worktree is protected'() {
@@ -119,6 +122,7 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const linked = new Files('linked');
     await git(app.root, 'worktree', 'add', '--quiet', linked.root);
     await linked.setUp();
+    assert.match(await quorate(linked.root, 'doctor').done(), /✓.*Codex/);
     await keepsApart(model, linked, codexExec);
     await app.edits(await codexExec(model, app.root), a);
   },
@@ -234,7 +238,7 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
 
   async 'gap: codex runs no hook that the user has not trusted'() {
     const { model, app } = await repository();
-    await quorate(app.root, 'repo');
+    await quorate(app.root, 'repo').done();
     const vouched = '--dangerously-bypass-hook-trust';
     await app.edits(await codexExec(model, app.root, vouched), a);
     await app.isRefused(await codexExec(model, app.root, vouched), a, 'codex');
