@@ -27,6 +27,12 @@ export interface System {
   readonly replacesOpenFiles: boolean;
   /** The environment variable that names the user's directory for state. */
   readonly stateVariable: string;
+  /** The temporary directory that all users share, whatever the environment says. */
+  readonly sharedTemporary: string | undefined;
+  /** The command that prints what `TMPDIR` is after a login, where the system sets it. */
+  readonly temporaryQuery?: readonly [program: string, ...args: string[]];
+  /** The names that no file can have. */
+  readonly reservedNames: RegExp;
 }
 
 const unix: System = {
@@ -41,11 +47,13 @@ const unix: System = {
   syncsWrites: false,
   replacesOpenFiles: true,
   stateVariable: 'XDG_STATE_HOME',
+  sharedTemporary: '/tmp',
+  reservedNames: /^\.{0,2}$|[/\0]/,
 };
 
 const systems: Partial<Record<NodeJS.Platform, System>> = {
   linux: { ...unix, name: 'linux', maxSocketBytes: 107, syncsWrites: true },
-  darwin: { ...unix, name: 'macos', ignoresCase: true },
+  darwin: { ...unix, name: 'macos', ignoresCase: true, temporaryQuery: ['getconf', 'DARWIN_USER_TEMP_DIR'] },
   win32: {
     name: 'windows',
     paths: win32,
@@ -58,11 +66,16 @@ const systems: Partial<Record<NodeJS.Platform, System>> = {
     syncsWrites: false,
     replacesOpenFiles: false,
     stateVariable: 'LOCALAPPDATA',
+    sharedTemporary: undefined,
+    // Devices, also with an extension, and names whose end is dropped.
+    reservedNames: /^$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)|[. ]$|[\\/:*?"<>|\0]/i,
   },
 };
 
 /** Returns the traits of a system, by default of this one. */
 export const systemOf = (platform: NodeJS.Platform = process.platform): System => systems[platform] ?? unix;
+
+export const isFileName = (name: string, system: System = systemOf()): boolean => !system.reservedNames.test(name);
 
 /** Returns whether a file's mode gives other users one of the rights in `rights`. Undefined if the mode says nothing. */
 export const isOpenToOthers = (mode: number, system: System = systemOf(), rights = 0o077): boolean | undefined =>

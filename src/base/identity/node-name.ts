@@ -5,6 +5,9 @@ import { type NodeId, publicKeyFromNodeId } from './node-id.ts';
 /** Maximum length of the host part. It leaves room for the number within the 64 characters of a name. */
 const maxHostLength = 48;
 
+/** Finds the zone in the path of a data directory. Its folder is `<zone>` or `+<zone>+<hash>`. */
+const inZone = /[\\/]zones[\\/]\+?([^\\/+]+)(?:\+\w+)?[\\/](?:joined[\\/])?node-\d+$/;
+
 /**
  * Returns the default name of a node: its host name and a number.
  *
@@ -15,7 +18,7 @@ export function defaultNodeName(id: NodeId, dataDir?: string, host = hostname())
   const numbered = /-(\d{1,4})$/.exec(basename(dataDir ?? ''))?.[1];
   const machine = hostName(host);
   // Each zone numbers its data directories separately, so the name includes the zone.
-  const zone = /[\\/]zones[\\/]([^\\/]+)[\\/](?:joined[\\/])?node-\d+$/.exec(dataDir ?? '')?.[1] ?? machine;
+  const zone = inZone.exec(dataDir ?? '')?.[1] ?? machine;
   const place = zone === machine ? machine : `${machine}-${zone}`.slice(0, 64 - '-1234'.length);
   return `${place}-${numbered ?? numberOf(id)}`;
 }

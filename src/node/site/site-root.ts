@@ -67,7 +67,7 @@ export async function groupIdIn(dataDir: string | undefined): Promise<string | u
 }
 
 /** Resolves with undefined if the path does not exist. A path that cannot be read may hold a node, so that throws. */
-async function ifPresent<T>(directory: string, reading: Promise<T>): Promise<T | undefined> {
+export async function ifPresent<T>(directory: string, reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;
   } catch (error) {

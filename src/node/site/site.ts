@@ -6,7 +6,7 @@
  * system releases the lock however the process ends. Another process then takes it and continues from the log
  * (`seat-keeper.ts`). If all processes end, the next start continues from the log, so nothing is lost.
  *
- * The layout of `<state>/<mesh>/`:
+ * The layout of `<state>/<mesh>/` (`site-home.ts`):
  * - `node-1`, `node-2` …: data directories for nodes without a `dataDir`. Each start takes the first free one.
  * - `running/`: one file per node, with its address and data directory. The node runs while that directory is locked.
  * - `seat`: the path of the validator's directory.
@@ -28,6 +28,7 @@ import { idOf } from '../../protocols/coordination/group/definition.ts';
 import { type DataDirLock, hasOwner, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
+import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
 import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, seatIn } from './site-root.ts';
 
 const lockRetryMs = 20;
@@ -65,10 +66,7 @@ export interface Site {
   close(): Promise<void>;
 }
 
-export interface SiteOptions {
-  readonly mesh: string;
-  /** The zone, for a hybrid node. */
-  readonly zone?: string | undefined;
+export interface SiteOptions extends SiteNames {
   /** If undefined, a free directory of the site is used. */
   readonly dataDir: string | undefined;
   /** Whether this node's bootstrap list names another machine. */
@@ -81,12 +79,9 @@ export interface SiteOptions {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-const homeOf = (state: string, { mesh, zone }: Pick<SiteOptions, 'mesh' | 'zone'>): string =>
-  zone === undefined ? join(state, mesh) : join(state, mesh, zonesName, zone);
-
 /** Reports whether the site holds the identity of a node. Throws `DATA_DIR_UNUSABLE` if that cannot be read. */
-export async function holdsIdentity(state: string, options: Pick<SiteOptions, 'mesh' | 'zone'>): Promise<boolean> {
-  const home = homeOf(state, options);
+export async function holdsIdentity(state: string, names: SiteNames): Promise<boolean> {
+  const { home } = await homeOf(state, names);
   return (await nodesIn(home)).length + (await nodesIn(joinedIn(home))).length > 0;
 }
 
@@ -95,7 +90,7 @@ export async function openSite(
   state: string,
   { mesh, zone, dataDir, isGuest, mayDecide, machines, signal, logger }: SiteOptions,
 ): Promise<Site> {
-  const home = homeOf(state, { mesh, zone });
+  const { whole, home } = await homeOf(state, { mesh, zone }, { creates: true });
   const starting = await lockWhenFree(join(home, 'starting'), signal, (holder) =>
     logger.warn(
       `Waiting for ${holder}: it is starting a node of mesh '${mesh}'. If it is suspended, resume it, or end it.`,
@@ -110,7 +105,7 @@ export async function openSite(
     const neighbours = await neighboursIn(running);
     // A guest that names its validators may be of another mesh than the local nodes.
     const isApart = isGuest && !mayDecide;
-    const beside = isApart ? [] : await neighboursBeside(join(state, mesh), home);
+    const beside = isApart ? [] : await neighboursBeside(whole, home);
     if (mayDecide && given !== undefined) await seatRecovery(root, given);
     let seat = await readSeat(root);
     const needed = join(root, 'machines');
@@ -298,12 +293,9 @@ async function seatRecovery(root: string, dataDir: string): Promise<void> {
   }
 }
 
-const zonesName = 'zones';
-
 /** Returns the mesh's nodes on this machine that are outside the directory `own`. */
 async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]> {
-  const zones = (await ifThere(readdir(join(whole, zonesName)))) ?? [];
-  const parts = [whole, ...zones.map((zone) => join(whole, zonesName, zone))].filter((part) => part !== own);
+  const parts = [whole, ...(await zonesIn(whole))].filter((part) => part !== own);
   const found: Neighbour[] = [];
   for (const root of parts.flatMap((part) => [part, joinedIn(part)])) {
     if (found.length < maxNeighbours) found.push(...(await neighboursIn(join(root, 'running'))));
