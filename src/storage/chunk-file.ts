@@ -3,7 +3,7 @@
  * writer. Nothing else in this process may open the file, because closing it would release SQLite's locks (POSIX).
  */
 import { rmSync, writeFileSync } from 'node:fs';
-import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { open, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
@@ -12,7 +12,7 @@ import { type ChunkStore, type ChunkView, isHash } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import { makeDirectory } from './log-files.ts';
 import { sqlite } from './sqlite.ts';
-import { ifThere, syncDirectory, unusable } from './whole-file.ts';
+import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
 import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
 
 /**
@@ -122,7 +122,7 @@ async function create(path: string): Promise<void> {
     database.close();
   }
   await sync(next);
-  await rename(next, path);
+  await renameOver(next, path);
   await syncDirectory(dirname(path));
 }
 

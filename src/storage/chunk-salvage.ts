@@ -1,11 +1,11 @@
 /** Rescues the records of a damaged chunk file, for content that may exist nowhere else. */
-import { link, rename, rm, stat } from 'node:fs/promises';
+import { link, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { isDamageInSqlite, openChunkFile, removeChunkFile } from './chunk-file.ts';
 import { sqlite } from './sqlite.ts';
-import { ifThere, syncDirectory, unusable } from './whole-file.ts';
+import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -26,7 +26,7 @@ export async function salvageChunkFile(file: string, aside: string): Promise<voi
     // SQLite would apply the old log to the new file.
     for (const end of ['-wal', '-shm']) await rm(file + end, { force: true });
     await syncDirectory(dirname(file));
-    await rename(rescued, file);
+    await renameOver(rescued, file);
     await syncDirectory(dirname(file));
   } catch (error) {
     throw unusable(file, error);

@@ -1,10 +1,10 @@
 /** The file system interface of the log, and its real implementation. Tests substitute one that fails or crashes. */
 import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrite } from 'node:fs';
-import { mkdir, open, rename, rm } from 'node:fs/promises';
+import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { systemOf } from '../base/system.ts';
-import { ifThere, syncDirectory } from './whole-file.ts';
+import { ifThere, renameOver, syncDirectory } from './whole-file.ts';
 
 export interface LogFile {
   /**
@@ -21,6 +21,7 @@ export interface LogFiles {
   read(name: string): Promise<Uint8Array | undefined>;
   /** Creates an empty file, replacing any file of that name. */
   create(name: string): Promise<LogFile>;
+  /** Replaces `to`, which must not be open: Windows would refuse. */
   rename(from: string, to: string): Promise<void>;
   /** Removes the file, if it exists. */
   remove(name: string): Promise<void>;
@@ -47,7 +48,7 @@ export async function openLogFiles(directory: string): Promise<LogFiles> {
   return {
     read: (name) => readWhole(join(path, name)),
     create: (name) => createFile(join(path, name)),
-    rename: (from, to) => rename(join(path, from), join(path, to)),
+    rename: (from, to) => renameOver(join(path, from), join(path, to)),
     remove: (name) => rm(join(path, name), { force: true }),
     sync: () => syncDirectory(path),
   };

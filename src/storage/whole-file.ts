@@ -2,8 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf, QuorateError } from '../base/errors.ts';
-import { systemOf } from '../base/system.ts';
+import { type System, systemOf } from '../base/system.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
 
@@ -26,12 +27,28 @@ export async function createWhole(file: string, content: Content): Promise<boole
 export async function replaceWhole(file: string, content: string | Uint8Array): Promise<void> {
   const temporary = await writeTemporary(file, content);
   try {
-    await rename(temporary, file);
+    await renameOver(temporary, file);
   } catch (error) {
     await rm(temporary, { force: true });
     throw error;
   }
   await syncDirectory(dirname(file));
+}
+
+const inUse: ReadonlySet<string | undefined> = new Set(['EPERM', 'EACCES', 'EBUSY']);
+/** The pauses double up to this, so they add up to five seconds. */
+const longestPauseMs = 2_560;
+
+/** Renames a file. On Windows it waits while another reader has the target open, such as a backup or a virus scanner. */
+export async function renameOver(from: string, to: string, system: System = systemOf()): Promise<void> {
+  for (let pauseMs = 5; ; pauseMs *= 2) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      if (system.replacesOpenFiles || !inUse.has(codeOf(error)) || pauseMs > longestPauseMs) throw error;
+    }
+    await pause(pauseMs);
+  }
 }
 
 /** Overwrites the start of a file, which needs no free space. A write of less than one disk sector is atomic. */

@@ -249,15 +249,17 @@ export class FeedJournal {
     const file = await files.create(nextName);
     try {
       const end = await append(file, await write(file, 0, feedFileHead), envelopes);
+      // Windows replaces no file that is open.
+      const old = this.#file;
+      this.#file = undefined;
+      await old?.close();
       await files.rename(nextName, feedsName);
       await files.sync();
-      const old = this.#file;
       this.#file = file;
       this.#end = end;
       this.#longest = Math.max(smallBytes, growth * end);
-      await old?.close();
     } catch (error) {
-      if (this.#file !== file) await file.close().catch(ignored);
+      await file.close().catch(ignored);
       throw error;
     }
   }

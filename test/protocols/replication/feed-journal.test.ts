@@ -36,6 +36,23 @@ const valueIn = async (files: MemoryFiles, author?: string): Promise<unknown> =>
 const idle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('the feeds on disk', () => {
+  it('are rewritten on a system that replaces no open file', async () => {
+    const files = new CrashingFiles();
+    const opening = open(files);
+    await files.settle();
+    const [journal, store] = [await opening, storeOf('ada')];
+    journal.start(store);
+    await files.settle();
+    const before = files.content(feedsName);
+    write(store, 1);
+    clock.turn(60_000);
+    clock.turn(250);
+    await files.settle();
+    expect(journal.failure).toBeUndefined();
+    expect(files.content(feedsName)).not.toEqual(before);
+    await Promise.all([journal.close(), files.settle()]);
+  });
+
   it('hold what was written before `synced`, and the rest a moment later', async () => {
     const files = new MemoryFiles();
     const { journal, store } = await started(files);

@@ -38,6 +38,7 @@ export class CrashingFiles implements LogFiles {
   pending: Operation[] = [];
   /** The names after each change since the last sync of the directory, the synced ones first. */
   #names: Names[];
+  readonly #open = new Set<Inode | undefined>();
 
   constructor(names: Names = new Map()) {
     this.#names = [names];
@@ -92,14 +93,17 @@ export class CrashingFiles implements LogFiles {
     return this.#later('create', () => {
       const inode: Inode = { disk: Buffer.alloc(0), cache: [] };
       this.#names.push(new Map(this.#now).set(name, inode));
+      this.#open.add(inode);
       return {
         write: (bytes, offset) => this.#write(inode, bytes, offset),
-        close: () => this.#later('close', () => undefined),
+        close: () => this.#later('close', () => void this.#open.delete(inode)),
       };
     });
   }
 
   rename(from: string, to: string): Promise<void> {
+    // As on Windows.
+    if (this.#open.has(this.#now.get(to))) return Promise.reject(systemError('EPERM'));
     return this.#later('rename', () => {
       const names = new Map(this.#now);
       names.set(to, names.get(from) as Inode);
