@@ -1,10 +1,12 @@
 /** The control socket client. It finds the nodes on this machine and sends requests to them. */
-import { rmSync } from 'node:fs';
+import { lstatSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { endOfId } from '../base/identity/node-id.ts';
+import { type System, systemOf } from '../base/system.ts';
 import type { Value } from '../base/value.ts';
-import { controlDirectory, controlSockets } from './directory.ts';
+import { controlDirectories, socketsInAll } from './directory.ts';
+import { connectPipe } from './pipe.ts';
 import {
   asError,
   asGreeting,
@@ -54,7 +56,7 @@ export interface FoundNodes {
 }
 
 /** Finds the user's nodes on this machine. Throws `CONTROL_UNAVAILABLE` if another user owns the socket directory. */
-export async function findNodes(directory = controlDirectory()): Promise<FoundNodes> {
+export async function findNodes(directory?: string): Promise<FoundNodes> {
   const answering: ControlClient[] = [];
   const silent: string[] = [];
   const look = async (path: string): Promise<void> => {
@@ -65,17 +67,23 @@ export async function findNodes(directory = controlDirectory()): Promise<FoundNo
       if (isQuorateError(error) && error.data['silent'] === true) silent.push(path);
     }
   };
-  await Promise.all(controlSockets(directory).map(look));
+  await Promise.all(socketsInAll(directory === undefined ? controlDirectories() : [directory]).map(look));
   return { answering, silent };
 }
 
 /** Connects to one control socket. Rejects with `CONTROL_UNAVAILABLE` when no node answers there. */
-export async function connectControl(path: string): Promise<ControlClient> {
+export async function connectControl(path: string, system: System = systemOf()): Promise<ControlClient> {
   let silent = false;
   const unavailable = (why: string, cause?: unknown): QuorateError =>
     new QuorateError('CONTROL_UNAVAILABLE', `No running node answers at ${path}: ${why}.`, { path, silent }, { cause });
-  const socket = connect(path);
   return new Promise((resolve, reject) => {
+    const isPipe = system.maxSocketBytes === undefined;
+    let socket: Socket;
+    try {
+      socket = isPipe ? connectPipe(path, () => socket.on('data', onGreeting)) : connect(path).on('data', onGreeting);
+    } catch (error) {
+      return reject(unavailable(messageOf(error), error));
+    }
     // The timeout is counted in steps, so that a pause of this process itself costs only one step.
     let stepsLeft = greetingSteps;
     const timer = setInterval(() => {
@@ -87,12 +95,14 @@ export async function connectControl(path: string): Promise<ControlClient> {
     const reader = new FrameReader(maxReplyBytes);
     const fail = (error?: NodeJS.ErrnoException): void => {
       clearInterval(timer);
-      // A killed node left the socket behind. A live node renames its socket to this path only once it listens.
-      if (error?.code === 'ECONNREFUSED') rmSync(path, { force: true });
+      // A killed node left the socket, a link to it, or the file of its pipe. A live node listens before they appear.
+      if (error?.code === 'ECONNREFUSED' || (error?.code === 'ENOENT' && (isPipe || isLink(path)))) {
+        rmSync(path, { force: true });
+      }
       reject(unavailable(error?.message ?? 'it closed the connection', error));
     };
     socket.once('error', fail).once('close', fail);
-    socket.on('data', function onGreeting(chunk: Buffer) {
+    function onGreeting(chunk: Buffer): void {
       const { values, refused } = reader.push(chunk);
       if (refused !== undefined) return void socket.destroy(new Error('it speaks another protocol'));
       if (values.length === 0) return;
@@ -101,12 +111,15 @@ export async function connectControl(path: string): Promise<ControlClient> {
       const greeting = asGreeting(values[0]);
       if (greeting === undefined || greeting.quorate !== controlVersion) {
         socket.destroy();
-        return reject(unavailable('it speaks another version of the control protocol'));
+        reject(unavailable('it speaks another version of the control protocol'));
+        return;
       }
       resolve(new SocketClient(path, greeting, socket, reader));
-    });
+    }
   });
 }
+
+const isLink = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
 
 class SocketClient implements ControlClient {
   readonly path: string;

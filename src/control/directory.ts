@@ -4,33 +4,103 @@
  * The default parent directory is shared, so both client and server verify the directory's owner. Otherwise another
  * user could create it first and impersonate a node.
  */
-import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { messageOf, QuorateError } from '../base/errors.ts';
+import { spawnSync } from 'node:child_process';
+import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, join } from 'node:path';
+import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
+import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
 
-/** Returns the user id, as a user may have no name. Undefined on Windows, where the temporary directory is private. */
+/** Returns the user id, as a user may have no name. Undefined on Windows, where the user's profile is private. */
 const userId = (): number | undefined => process.getuid?.();
 
-/**
- * Returns `QUORATE_RUNTIME_DIR`, `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in the temporary directory.
- *
- * Coding agents do not pass `XDG_RUNTIME_DIR` to their child processes, so systemd's default for it is tried too.
- * `users` is the folder in which systemd creates the runtime directory of each logged-in user.
- */
-export function controlDirectory(env: NodeJS.ProcessEnv = process.env, users = '/run/user'): string {
+const ownIn = (temporary: string): string => join(temporary, `quorate-${userId()}`);
+
+/** Returns the directory that is set, or that the system keeps for this user alone. */
+function privateDirectory(env: NodeJS.ProcessEnv, users: string, system: System): string | undefined {
   const own = env['QUORATE_RUNTIME_DIR'];
   if (own) return own;
+  if (system.sharedTemporary === undefined) {
+    return join(env[system.stateVariable] || join(homedir(), 'AppData', 'Local'), 'quorate-run');
+  }
   const places = [env['XDG_RUNTIME_DIR'] ?? '', join(users, String(userId()))];
   const runtime = places.find((path) => isOwn(statSync(path, { throwIfNoEntry: false })));
-  return runtime ? join(runtime, 'quorate') : join(tmpdir(), `quorate-${userId() ?? 'user'}`);
+  return runtime && join(runtime, 'quorate');
+}
+
+const temporaryIn = (env: NodeJS.ProcessEnv): string | undefined => env['TMPDIR'] || env['TMP'] || env['TEMP'];
+
+/**
+ * Returns `QUORATE_RUNTIME_DIR`, `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in `/tmp`. On Windows it is
+ * `%LOCALAPPDATA%\quorate-run`.
+ *
+ * Coding agents pass neither `XDG_RUNTIME_DIR` nor `TMPDIR` to their child processes. So systemd's default for the
+ * first is tried too, and the second counts only if `/tmp` cannot be used. `users` is the folder in which systemd
+ * creates the runtime directory of each logged-in user.
+ */
+export function controlDirectory(
+  env: NodeJS.ProcessEnv = process.env,
+  users = '/run/user',
+  system: System = systemOf(),
+): string {
+  const own = privateDirectory(env, users, system);
+  if (own !== undefined) return own;
+  const shared = system.sharedTemporary as string;
+  return ownIn(canUse(shared) ? shared : (temporaryIn(env) ?? shared));
+}
+
+function canUse(temporary: string): boolean {
+  try {
+    const found = lstatSync(ownIn(temporary), { throwIfNoEntry: false });
+    accessSync(found === undefined ? temporary : ownIn(temporary), constants.W_OK);
+    return found === undefined || (found.isDirectory() && isOwn(found));
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Returns the control directory, and then the others in which a node may have its socket: earlier releases follow
+ * `TMPDIR`, and a sandbox may forbid this process to write to `/tmp`.
+ */
+export function controlDirectories(
+  env: NodeJS.ProcessEnv = process.env,
+  users = '/run/user',
+  system: System = systemOf(),
+): readonly [string, ...string[]] {
+  const first = controlDirectory(env, users, system);
+  if (privateDirectory(env, users, system) !== undefined) return [first];
+  const places = [system.sharedTemporary, temporaryIn(env) ?? temporaryAtLogin(env, system)];
+  const others = new Set(places.flatMap((place) => (place ? [ownIn(place)] : [])));
+  others.delete(first);
+  return [first, ...others];
+}
+
+function temporaryAtLogin(env: NodeJS.ProcessEnv, { temporaryQuery }: System): string | undefined {
+  if (temporaryQuery === undefined) return undefined;
+  const [program, ...args] = temporaryQuery;
+  const { status, stdout } = spawnSync(program, args, { env, encoding: 'utf8', timeout: 2_000 });
+  return status === 0 ? stdout.trim() : undefined;
+}
+
+/** Returns the sockets of all directories, each node's once. Only the first directory must be usable. */
+export function socketsInAll([first, ...others]: readonly [string, ...string[]]): string[] {
+  const found = new Map(controlSockets(first).map((path) => [basename(path), path]));
+  for (const directory of others) {
+    try {
+      for (const path of controlSockets(directory)) if (!found.has(basename(path))) found.set(basename(path), path);
+    } catch (error) {
+      if (!isQuorateError(error)) throw error; // No node of this user would use that directory.
+    }
+  }
+  return [...found.values()];
 }
 
 /** Creates the directory if needed. Throws `CONTROL_UNAVAILABLE` if it is unusable or belongs to another user. */
 export function prepareControlDirectory(directory: string): void {
   explained(directory, () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    if ((requireOwn(directory) & 0o077) !== 0) chmodSync(directory, 0o700);
+    if (isOpenToOthers(requireOwn(directory))) chmodSync(directory, 0o700);
   });
 }
 

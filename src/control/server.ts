@@ -1,24 +1,23 @@
 /**
  * Serves a control socket for a mesh, through which the command line and other programs can run operations.
  *
- * The socket has mode 0600 in a 0700 directory, so only the node's user can open it. Clients are still not trusted:
- * frames, requests in flight, connections and unread replies are all limited. A client that violates the protocol is
- * disconnected.
+ * The socket has mode 0600 in a 0700 directory, so only the node's user can open it (for Windows, see `pipe.ts`).
+ * Clients are still not trusted: frames, requests in flight, connections and unread replies are all limited. A client
+ * that violates the protocol is disconnected.
  */
 
-import { once } from 'node:events';
-import { chmodSync, existsSync, renameSync, rmSync } from 'node:fs';
-import { createServer, type Server, type Socket } from 'node:net';
+import { existsSync, rmSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
-import { messageOf, QuorateError } from '../base/errors.ts';
 import { isNodeId } from '../base/identity/node-id.ts';
 import { ignorePromise } from '../base/runtime/emitter.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { controlDirectory, prepareControlDirectory, socketPath } from './directory.ts';
+import { controlDirectory, socketPath } from './directory.ts';
 import { type Facts, gatherFacts } from './facts.ts';
+import { type Listener, linkTo, listenAt } from './listener.ts';
 import type { ask } from './operations.ts';
 import {
   asClientFrame,
@@ -40,7 +39,7 @@ export interface ControlOptions {
   readonly bootstrap?: readonly string[];
   /**
    * The directory for the socket. It is recreated if it is deleted. Default: `QUORATE_RUNTIME_DIR`,
-   * `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in the temporary directory.
+   * `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in `/tmp`; on Windows, `%LOCALAPPDATA%\quorate-run`.
    */
   readonly directory?: string;
 }
@@ -48,7 +47,10 @@ export interface ControlOptions {
 const controlNames: OptionNames<ControlOptions> = { bootstrap: true, directory: true };
 
 export interface ControlServer {
-  /** The path of the socket. It may change if its directory is deleted, for example at logout. */
+  /**
+   * The path of the socket, or on Windows of the file that names its pipe. It may change if its directory is deleted,
+   * for example at logout.
+   */
   readonly path: string;
   /** The number of connections that were rejected, or closed for violating the protocol. */
   readonly refused: number;
@@ -100,23 +102,24 @@ export async function serveControl<Custom>(
     },
     maxReplyBytes,
   );
-  const open = async (at: string): Promise<Server> => {
-    const opened = createServer((socket) => {
-      sockets.add(socket.once('close', () => sockets.delete(socket)));
-      new ControlConnection({ mesh, facts, ask }, socket, onRefused);
-      socket.write(greeting);
-    });
-    opened.maxConnections = maxConnections;
-    prepareControlDirectory(dirname(at));
-    await listen(opened, at);
-    // An error means a failed accept, for example without file descriptors. Unhandled, it would end the process.
-    return opened.on('drop', onRefused).on('error', onRefused);
+  const onConnection = (socket: Socket): void => {
+    if (sockets.size >= maxConnections) {
+      onRefused();
+      socket.destroy();
+      return;
+    }
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+    new ControlConnection({ mesh, facts, ask }, socket, onRefused);
+    socket.write(greeting);
   };
+  const open = (at: string): Promise<Listener> => listenAt(at, { onConnection, onRefused });
   let path = pathNow();
   let server = await open(path).catch((error: unknown) => {
     facts[Symbol.dispose]();
     throw error;
   });
+  const link = (): readonly string[] => (options.directory === undefined ? linkTo(path) : []);
+  let links = link();
   let reopening = Promise.resolve();
   const reopen = async (): Promise<void> => {
     const wanted = pathNow();
@@ -124,8 +127,9 @@ export async function serveControl<Custom>(
     const gone = { server, path };
     server = await open(wanted);
     path = wanted;
-    gone.server.close();
-    if (gone.path !== path) rmSync(gone.path, { force: true });
+    ignorePromise(gone.server.close());
+    for (const old of [gone.path, ...links]) if (old !== path) rmSync(old, { force: true });
+    links = link();
   };
   const look = setInterval(() => {
     reopening = reopening.then(reopen).catch(() => undefined); // The next check retries.
@@ -136,9 +140,8 @@ export async function serveControl<Custom>(
     unsubscribe();
     clearInterval(look);
     await reopening;
-    rmSync(path, { force: true });
-    const closed = once(server, 'close');
-    server.close();
+    for (const file of [...links, path]) rmSync(file, { force: true });
+    const closed = server.close();
     for (const socket of sockets) socket.destroy();
     await closed;
   };
@@ -159,27 +162,6 @@ export async function serveControl<Custom>(
     stop,
     [Symbol.asyncDispose]: stop,
   };
-}
-
-/** Listens under a temporary name and then renames the socket. A refused connection thus always means a dead node. */
-async function listen(server: Server, path: string): Promise<void> {
-  const unnamed = `${path}~`;
-  try {
-    rmSync(unnamed, { force: true });
-    server.listen(unnamed);
-    await once(server, 'listening');
-    chmodSync(unnamed, 0o600);
-    renameSync(unnamed, path);
-  } catch (cause) {
-    server.close();
-    const why = messageOf(cause);
-    throw new QuorateError(
-      'CONTROL_UNAVAILABLE',
-      `The control socket ${path} cannot be opened: ${why}. Set QUORATE_RUNTIME_DIR to another directory.`,
-      { path },
-      { cause },
-    );
-  }
 }
 
 /** The parts that all connections share. */

@@ -2,6 +2,7 @@
 import { statSync } from 'node:fs';
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Finding, fail, ok } from '../../base/reporting/finding.ts';
+import { isOpenToOthers } from '../../base/system.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { checkDataDir, checkNodeVersion, dial } from '../../control/diagnosis/diagnosis.ts';
 import { option, text } from '../../control/field.ts';
@@ -102,7 +103,9 @@ function describeNode({ greeting }: ControlClient): Finding {
 function checkSocket(path: string): Finding {
   const mode = statSync(path).mode & 0o777;
   const found = `${path} is ${mode.toString(8).padStart(4, '0')}`;
-  if ((mode & 0o077) === 0) return ok('control', found);
+  const isOpen = isOpenToOthers(mode);
+  if (isOpen === undefined) return ok('control', `a named pipe, which admits only those who can read ${path}`);
+  if (!isOpen) return ok('control', found);
   return fail('control', found, `Other users of this machine can control the node. Run: chmod 600 ${path}`);
 }
 

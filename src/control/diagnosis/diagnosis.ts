@@ -4,10 +4,13 @@
  */
 import { type Stats, statSync } from 'node:fs';
 import { connect } from 'node:net';
+import { homedir } from 'node:os';
+import { isAbsolute, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { directOnes } from '../../base/identity/relayed-address.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
+import { isOpenToOthers, type System, systemOf } from '../../base/system.ts';
 import { tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
@@ -77,13 +80,21 @@ function checkVersions({ membership }: Mesh): Finding {
 const inOrder = new Intl.Collator('en', { numeric: true });
 
 /** Checks that other users can neither write to the directory nor read the node key. */
-export function checkDataDir(directory: string): Finding[] {
+export function checkDataDir(directory: string, system: System = systemOf()): Finding[] {
   const found = tryStat(directory);
   if (found === undefined || !found.isDirectory()) {
     const advice = 'Create it, or name another with --data-dir.';
     return [fail('data', `${directory} is not a directory that can be read`, advice)];
   }
-  const isOpen = (found.mode & 0o022) !== 0;
+  const isOpen = isOpenToOthers(found.mode, system, 0o022);
+  if (isOpen === undefined) {
+    const fromHome = relative(homedir(), directory);
+    if (!fromHome.startsWith('..') && !isAbsolute(fromHome)) {
+      return [ok('data', `${directory} is in this user's profile. Its access list was not checked`)];
+    }
+    const advice = `Check its access list: icacls "${directory}"`;
+    return [warn('data', `${directory} is outside this user's profile, so others may be able to read its key`, advice)];
+  }
   const access = isOpen
     ? warn('data', `other users can write to ${directory}`, `chmod 700 ${directory}`)
     : ok('data', `only its owner can write to ${directory}`);
@@ -93,7 +104,7 @@ export function checkDataDir(directory: string): Finding[] {
 function checkKey(file: string): Finding {
   const found = tryStat(file);
   if (found === undefined) return warn('key', `${file} does not exist`, 'The next start creates it.');
-  if ((found.mode & 0o077) === 0) return ok('key', `only its owner can read ${file}`);
+  if (!isOpenToOthers(found.mode)) return ok('key', `only its owner can read ${file}`);
   return fail(
     'key',
     `other users can read ${file}, and use it to impersonate this node`,

@@ -30,7 +30,7 @@ function list(nodes: readonly ControlClient[]): string {
  */
 export async function chooseNode(
   wanted: string | undefined,
-  { directory = controlDirectory(), mustBeNamed = false } = {},
+  { directory, mustBeNamed = false }: { readonly directory?: string; readonly mustBeNamed?: boolean } = {},
 ): Promise<NodeChoice> {
   const { answering, silent } = await findNodes(directory);
   // Sorted, so that the choice does not depend on which node answers first.
@@ -41,7 +41,7 @@ export async function chooseNode(
   const [first] = matching;
   const choice = first === undefined ? undefined : { client: first, note: noteOn(matching, silent) };
   for (const client of all) if (client !== choice?.client || choice === undefined) client.close();
-  if (choice === undefined) throw notFound(wanted, all, silent, directory);
+  if (choice === undefined) throw notFound(wanted, all, silent, directory ?? controlDirectory());
   const isOfMany = mustBeNamed && matching.length > 1;
   const hasManyMeshes = new Set(matching.map(({ greeting }) => greeting.mesh)).size > 1;
   if (named.length > 1 || hasManyMeshes || isOfMany) {
