@@ -1,6 +1,10 @@
 /** A command that runs while a lock is held. If the lock is lost, the command and its children are terminated. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawnSync } from 'node:child_process';
 import { constants } from 'node:os';
+import { join } from 'node:path';
+// On Windows, it also starts batch files such as npm.cmd, and quotes their arguments.
+import { spawn } from 'cross-spawn';
+import { systemOf } from '../base/system.ts';
 
 export class HeldCommand {
   /**
@@ -8,11 +12,12 @@ export class HeldCommand {
    * command was not found, and 126 if it could not be started.
    */
   readonly ended: Promise<number>;
-  /** Why the command could not be started. Set before `ended` resolves. */
+  /** Why the command could not be started, or not be ended whole. Set before `ended` resolves. */
   failure: string | undefined;
   readonly #child: ChildProcess;
+  readonly #hasSignals = systemOf().hasSignals;
   /** Whether the command gets its own process group. It must stay in ours if it may read from the terminal. */
-  readonly #ownGroup = process.stdin.isTTY !== true;
+  readonly #ownGroup = this.#hasSignals && process.stdin.isTTY !== true;
   #ending = false;
   #killer: NodeJS.Timeout | undefined;
 
@@ -40,12 +45,12 @@ export class HeldCommand {
     });
   }
 
-  /** Sends SIGTERM, without a deadline. */
+  /** Sends SIGTERM, without a deadline. On Windows the command shares the console, and has got the Ctrl-C from it. */
   ask(): void {
-    this.#signal('SIGTERM');
+    if (this.#hasSignals) this.#signal('SIGTERM');
   }
 
-  /** Sends SIGTERM, and then SIGKILL if the command is still running after `killAfterMs`. */
+  /** Sends SIGTERM, and then SIGKILL if the command is still running after `killAfterMs`. On Windows it ends at once. */
   end(killAfterMs: number): void {
     if (this.#ending) return;
     this.#ending = true;
@@ -56,10 +61,28 @@ export class HeldCommand {
   #signal(signal: NodeJS.Signals): void {
     const { pid } = this.#child;
     if (pid === undefined) return; // It could not be started.
+    if (!this.#hasSignals) {
+      this.#endTree(pid);
+      return;
+    }
     try {
       process.kill(this.#ownGroup ? -pid : pid, signal);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error; // ESRCH: it has ended already.
+      // It has ended already. macOS says EPERM for a group in which all have ended, until they are reaped.
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== 'ESRCH' && !(code === 'EPERM' && this.#ownGroup && systemOf().name === 'macos')) throw error;
     }
+  }
+
+  /** Ends the command and its descendants on Windows. It blocks, because it must also work while this process exits. */
+  #endTree(pid: number): void {
+    // Once the command has ended, its id may be another process's.
+    if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
+    // By its full path, because Windows would look in the current folder first.
+    const taskkill = join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
+    const options = { stdio: 'ignore', windowsHide: true, timeout: 10_000 } as const;
+    if (spawnSync(taskkill, ['/pid', String(pid), '/T', '/F'], options).status === 0) return;
+    this.#child.kill('SIGKILL');
+    this.failure = `taskkill did not end the processes that the command, process ${pid}, has started. Some may still run.`;
   }
 }

@@ -68,6 +68,7 @@ async function hold(
     if (lost !== undefined) {
       child.end(killAfter);
       await child.ended;
+      if (child.failure !== undefined) terminal.err(`${paint.red('✗')} ${child.failure}\n`);
       throw gone(name, lost);
     }
     const code = await child.ended;

@@ -23,7 +23,8 @@ const [{ processTerminal }, { runCli }] = await Promise.all([import('./output.ts
 
 const interrupt = new AbortController();
 let firstAt: number | undefined;
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+// SIGBREAK is Ctrl-Break on Windows, and never comes elsewhere.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) {
   process.on(signal, () => {
     firstAt ??= performance.now();
     interrupt.abort();
