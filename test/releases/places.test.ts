@@ -17,14 +17,14 @@ test('meshes and zones open whole, whatever their names', { timeout: 600_000 }, 
   const names = [['Shop'], ['CON.'], ['..'], ['.'], ['..', 'Office'], ['shop', '..']];
   const count = async (library: string) => {
     const program = `const { createMesh } = await import(${JSON.stringify(pathToFileURL(library))});
-      const seen = await Promise.all(${JSON.stringify(names)}.map(async ([name, zone]) => {
+      const seen = await Array.fromAsync(${JSON.stringify(names)}, async ([name, zone]) => {
         const mesh = await createMesh({ mode: zone ? 'hybrid' : 'cluster', mesh: name, zone, logLevel: 'error' });
-        const counter = mesh.coordination.counter('n');
+        const counter = mesh.coordination.counter('n', zone && { scope: 'zone' });
         await counter.add(1);
         const found = { id: mesh.id, count: await counter.get() };
         await mesh.stop();
         return found;
-      }));
+      });
       console.log(JSON.stringify(seen));`;
     const env = { ...process.env, QUORATE_STATE_DIR: join(temporary.folder, 'state') };
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { env });
