@@ -3,7 +3,7 @@
  * loaded on demand, and imports its packages by name. Only the dashboard and the ready-made files for pages contain
  * packages. The compiler emits the types, one file for each source file.
  */
-import { execFileSync } from 'node:child_process';
+import { execSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -20,6 +20,7 @@ import { basename, delimiter, isAbsolute, join, relative, resolve } from 'node:p
 import { gzipSync } from 'node:zlib';
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
+import { oldestNode } from '../src/base/version.ts';
 import { billOfMaterials } from './supply-chain.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -67,12 +68,14 @@ const filesForBrowsers: Plugin = {
 const withoutUnused: Plugin = {
   name: 'without-unused',
   setup({ onLoad }) {
-    onLoad({ filter: /gossipsub\/dist\/src\/metrics\.js$/ }, ({ path }) => {
+    onLoad({ filter: /gossipsub[\\/]dist[\\/]src[\\/]metrics\.js$/ }, ({ path }) => {
       const [names, metrics] = readFileSync(path, 'utf8').split('export function getMetrics(');
       if (metrics === undefined) throw new Error('Gossipsub has changed how it creates metrics. Update this plugin.');
       return { contents: `${names}export const getMetrics = undefined;` };
     });
-    onLoad({ filter: /@noble\/curves\/secp256k1\.js$/ }, () => ({ contents: 'export const secp256k1 = undefined;' }));
+    onLoad({ filter: /@noble[\\/]curves[\\/]secp256k1\.js$/ }, () => ({
+      contents: 'export const secp256k1 = undefined;',
+    }));
   },
 };
 
@@ -122,7 +125,7 @@ export async function buildForBrowsers(
   });
   writeFileSync(join(folder, 'LICENSES.txt'), licences(metafile));
   const files = Object.keys(metafile.outputs);
-  return files.reduce((sum, file) => sum + gzipSync(readFileSync(join(root, file))).length, 0);
+  return files.reduce((sum, file) => sum + gzipSync(readFileSync(resolve(root, file))).length, 0);
 }
 
 /** Writes what the `browser` condition gives to the bundler of an application, which adds one copy of each package. */
@@ -160,7 +163,7 @@ async function buildPrograms(folder: string): Promise<void> {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: `node${manifest.engines.node.replace('>=', '')}`,
+    target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
     plugins: [packagesByName],
@@ -169,9 +172,9 @@ async function buildPrograms(folder: string): Promise<void> {
   });
   // With a single non-ASCII character, even in a comment, V8 stores the file as UTF-16 and loads it a fifth slower.
   for (const file of Object.keys(metafile.outputs).filter((name) => name.endsWith('.js'))) {
-    const source = readFileSync(join(root, file), 'utf8');
+    const source = readFileSync(resolve(root, file), 'utf8');
     const escaped = (letter: string): string => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
-    writeFileSync(join(root, file), source.replace(/[^\0-\x7f]/g, escaped));
+    writeFileSync(resolve(root, file), source.replace(/[^\0-\x7f]/g, escaped));
   }
 }
 
@@ -242,5 +245,6 @@ if (import.meta.main) {
   for (const [name, content] of Object.entries(await buildPage())) writeFileSync(join(dist, 'page', name), content);
   writeFileSync(join(dist, 'sbom.cdx.json'), billOfMaterials(bundled));
   const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
-  execFileSync('tsc', ['-p', 'tsconfig.build.json'], { cwd: root, env: { ...process.env, PATH }, stdio: 'inherit' });
+  // In a shell, because on Windows it is tsc.cmd.
+  execSync('tsc -p tsconfig.build.json', { cwd: root, env: { ...process.env, PATH }, stdio: 'inherit' });
 }

@@ -23,6 +23,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
+import { oldestNode } from '../src/base/version.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -329,9 +330,8 @@ function nodeOf(version: string): string | undefined {
   return undefined;
 }
 
-const oldest = manifest.engines.node.replace('>=', '');
 const newest = '26.10.0';
-for (const version of [oldest, newest]) {
+for (const version of [oldestNode, newest]) {
   const node = nodeOf(version);
   if (node === undefined) continue;
   step(`runs on Node.js ${version}, and is required there by CommonJS`, () => {
@@ -342,14 +342,19 @@ for (const version of [oldest, newest]) {
 }
 const tooOld = '20.20.2';
 const oldNode = nodeOf(tooOld);
-if (oldNode !== undefined) {
-  step(`says on Node.js ${tooOld} what it needs`, () => {
-    const expected = `Quorate needs Node.js ${oldest} or newer, and this is ${tooOld}.`;
-    const { stderr } = spawnSync(oldNode, [join(installed, manifest.bin.quorate)], {
+const refusals = {
+  [tooOld]: `Quorate needs Node.js ${oldestNode} or newer, and this is ${tooOld}.`,
+  '23.3.0': `Quorate needs node:sqlite, which Node.js 23.3.0 lacks. Use Node.js 23.4 or newer, or Node.js 22 from ${oldestNode}.`,
+};
+for (const [version, expected] of Object.entries(refusals)) {
+  const node = nodeOf(version);
+  if (node === undefined) continue;
+  step(`says on Node.js ${version} what it needs`, () => {
+    const { stderr } = spawnSync(node, [join(installed, manifest.bin.quorate)], {
       encoding: 'utf8',
     });
     if (stderr.trim() !== expected) throw new Error(`quorate said: ${stderr}`);
-    const member = spawnSync(oldNode, ['member.mjs'], { cwd: folder, encoding: 'utf8' });
+    const member = spawnSync(node, ['member.mjs'], { cwd: folder, encoding: 'utf8' });
     if (!member.stderr.includes(expected)) throw new Error(`createMesh said: ${member.stderr}`);
   });
 }

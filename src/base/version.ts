@@ -10,6 +10,9 @@ export const oldestNode = '22.13.0';
 export function tooOld(node: string): string | undefined {
   const [major = 0, minor = 0] = node.split('.').map(Number);
   const [oldestMajor = 0, oldestMinor = 0] = oldestNode.split('.').map(Number);
+  if (major === 23 && minor < 4) {
+    return `Quorate needs node:sqlite, which Node.js ${node} lacks. Use Node.js 23.4 or newer, or Node.js 22 from ${oldestNode}.`;
+  }
   if (major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)) return undefined;
   return `Quorate needs Node.js ${oldestNode} or newer, and this is ${node}.`;
 }

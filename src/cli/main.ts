@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /** The entry point of `quorate`. It must stay loadable by old versions of Node.js, to report that they are too old. */
-import { tooOld } from '../base/version.ts';
+import { runtimeProblem } from '../base/runtimes.ts';
 
-const problem = tooOld(process.versions.node);
+const problem = runtimeProblem();
 if (problem === undefined) await import('./run.ts');
 else {
   console.error(problem);

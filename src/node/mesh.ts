@@ -17,8 +17,9 @@ import { Emitter } from '../base/runtime/emitter.ts';
 import { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
+import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
-import { tooOld, version } from '../base/version.ts';
+import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import { Suspects } from '../protocols/coordination/client/suspects.ts';
@@ -192,7 +193,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
  * - `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE` or `KEY_INVALID`.
  * - `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`, `NOT_ALLOWED` or `IDENTITY_IN_USE`, if all bootstrap peers
  *   reject this node.
- * - `WRONG_VERSION`, if this version of Node.js is too old.
+ * - `WRONG_VERSION`, if this version of Node.js is too old, or lacks `node:sqlite`.
  * - The reason of `signal`, if it aborts first.
  *
  * A failed start releases all resources of the node.
@@ -203,7 +204,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
 export async function createMesh<Custom = Record<string, Value>, Services = Record<string, unknown>>(
   options: MeshOptions<Custom, Services> = {},
 ): Promise<Mesh<Custom, Services>> {
-  const problem = tooOld(process.versions.node);
+  const problem = runtimeProblem();
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
   return startNode(resolveOptions(options)) as Promise<Mesh<Custom, Services>>;
 }
@@ -416,6 +417,7 @@ class Node<Custom> implements Mesh<Custom> {
       name,
       zone,
       dataDir: parts.dataDir,
+      ...(parts.persistence && { persistence: parts.persistence() }),
       discoverable: parts.discoverable ?? false,
       version,
       startedAt: this.#startedAt,

@@ -100,6 +100,8 @@ export function checkEventName(type: string): void {
 export interface MeshParts<Custom> {
   readonly id: NodeId;
   readonly dataDir: string | undefined;
+  /** Only in a page that has a data directory. */
+  readonly persistence?: () => MeshStatus['persistence'];
   /** Whether other nodes on this machine find this one automatically. Default false. */
   readonly discoverable?: boolean;
   /** Hands this node's validator role over to other members, if it has one and there are any. Never rejects. */

@@ -8,6 +8,7 @@ import { dirname, resolve } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { messageOf, QuorateError } from '../base/errors.ts';
+import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { type ChunkStore, type ChunkView, isHash } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import { makeDirectory } from './log-files.ts';
@@ -195,22 +196,19 @@ class Reader implements ChunkView {
   }
 }
 
-/** SQLite's result codes. `error` is what a missing table or column gives. */
-const results = { error: 1, readOnly: 8, io: 10, corrupt: 11, full: 13, cannotOpen: 14, notADatabase: 26 };
-
-const resultOf = (error: unknown): number => Number((error as { readonly errcode?: number }).errcode) & 0xff;
-
 export const isDamageInSqlite = (error: unknown): boolean =>
-  [results.error, results.corrupt, results.notADatabase].includes(resultOf(error));
+  [sqliteResults.error, sqliteResults.corrupt, sqliteResults.notADatabase].some(
+    (result) => result === sqliteResultOf(error),
+  );
 
 function explain(path: string, error: unknown): QuorateError {
   if (isDamageInSqlite(error)) return damaged(path, error);
-  switch (resultOf(error)) {
-    case results.full:
+  switch (sqliteResultOf(error)) {
+    case sqliteResults.full:
       return unusable(path, Object.assign(new Error(messageOf(error), { cause: error }), { code: 'ENOSPC' }));
-    case results.readOnly:
-    case results.io:
-    case results.cannotOpen:
+    case sqliteResults.readOnly:
+    case sqliteResults.io:
+    case sqliteResults.cannotOpen:
       return unusable(path, probe(path) ?? error);
     default:
       return unusable(path, error);

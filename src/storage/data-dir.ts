@@ -5,6 +5,7 @@ import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { QuorateError } from '../base/errors.ts';
 
+import { sqliteResultOf } from '../base/runtimes.ts';
 import { type FileLock, lockFile } from './file-lock.ts';
 import { codeOf, createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
 
@@ -167,9 +168,9 @@ async function locked(path: string, owner: string): Promise<FileLock> {
     const lock = lockFile(join(path, lockName));
     if (lock !== undefined) return lock;
   } catch (error) {
-    const { errcode, message } = error as { readonly errcode?: number; readonly message: string };
+    const { message } = error as Error;
     const why = `${lockName} in it cannot be locked: ${message}. Choose a directory on a local disk`;
-    throw unusable(path, errcode === undefined ? error : new Error(why, { cause: error }));
+    throw unusable(path, sqliteResultOf(error) === undefined ? error : new Error(why, { cause: error }));
   }
   const named = (await readFile(owner, 'utf8').catch(() => '')).trim();
   const holder = named === '' ? 'another node' : named;

@@ -6,9 +6,8 @@
  * Nothing else in this process may open the file, because closing it would release the lock (POSIX).
  */
 import type * as Sqlite from 'node:sqlite';
+import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { sqlite } from './sqlite.ts';
-
-const sqliteBusy = 5;
 
 export interface FileLock {
   release(): void;
@@ -27,7 +26,7 @@ export function lockFile(file: string): FileLock | undefined {
     database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
   } catch (error) {
     database?.close();
-    if ((error as { readonly errcode?: number }).errcode === sqliteBusy) return undefined;
+    if (sqliteResultOf(error) === sqliteResults.busy) return undefined;
     throw error;
   }
   const locked = database;

@@ -4,7 +4,10 @@ import manifest from '../../package.json' with { type: 'json' };
 import { oldestNode, tooOld, version } from '../../src/base/version.ts';
 
 it('the package says of itself what its manifest says', () => {
-  expect({ version, node: `>=${oldestNode}` }).toEqual({ version: manifest.version, node: manifest.engines.node });
+  expect({ version, node: `^${oldestNode} || >=23.4.0` }).toEqual({
+    version: manifest.version,
+    node: manifest.engines.node,
+  });
 });
 
 it.each(['README.md', 'docs/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {
@@ -16,8 +19,13 @@ it('says what a Node.js that is too old lacks, and nothing to a newer one', () =
   const [major = 0, minor = 0] = oldestNode.split('.').map(Number);
   expect(tooOld(oldestNode)).toBeUndefined();
   expect(tooOld(`${major}.${minor + 100}.1`)).toBeUndefined();
-  expect(tooOld(`${major + 1}.0.0`)).toBeUndefined();
+  expect(tooOld(`${major + 2}.0.0`)).toBeUndefined();
   for (const old of [`${major}.${minor - 1}.9`, `${major - 2}.99.0`, '9.0.0']) {
     expect(tooOld(old)).toBe(`Quorate needs Node.js ${oldestNode} or newer, and this is ${old}.`);
   }
+});
+
+it('refuses the versions of Node.js 23 that came before SQLite', () => {
+  for (const node of ['23.0.0', '23.3.0']) expect(tooOld(node)).toContain(`node:sqlite, which Node.js ${node} lacks`);
+  for (const node of ['23.4.0', '23.11.1']) expect(tooOld(node)).toBeUndefined();
 });

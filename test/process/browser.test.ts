@@ -194,6 +194,37 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     expect(await join(await pages.page(browser), server)).toBe(first);
   });
 
+  it('asks the browser to keep its data directory, and shows the answer', async () => {
+    const server = await node({ listen, discover: false });
+    const answerIn = async (page: Page) => {
+      await join(page, server, { dataDir: 'kept' });
+      await page.waitForFunction(() => mesh.status().persistence !== 'asked');
+      return page.evaluate(() => mesh.status().persistence);
+    };
+    // Chromium denies it to a site that its user has never used.
+    expect(await answerIn(await pages.page())).toBe('denied');
+
+    const trusted = await pages.page();
+    const tools = await trusted.context().newCDPSession(trusted);
+    const { browserContextId = '' } = (await tools.send('Target.getTargetInfo')).targetInfo;
+    await tools.send('Browser.grantPermissions', { permissions: ['durableStorage'], browserContextId });
+    expect(await answerIn(trusted)).toBe('granted');
+  });
+
+  it('does not wait while the user is asked to keep its data, and does not ask without a data directory', async () => {
+    const server = await node({ listen, discover: false });
+    const page = await pages.page();
+    await page.evaluate(`globalThis.prompts = [];
+      navigator.storage.persist = () => new Promise((answer) => prompts.push(answer)); undefined`);
+    const seen = () => page.evaluate('[prompts.length, mesh.status().persistence]');
+    await join(page, server, { discover: false });
+    expect(await seen()).toEqual([0, undefined]);
+    await join(page, server);
+    expect(await seen()).toEqual([1, 'asked']);
+    await page.evaluate('prompts[0](true)');
+    expect(await seen()).toEqual([1, 'granted']);
+  });
+
   it('works alone in hybrid mode, keeps what it decided, and sends the rest when it finds the mesh', async () => {
     const server = await node({ listen, discover: false });
     const bootstrap = [addressFor(server).replace(/\/p2p\/.*/, '')];

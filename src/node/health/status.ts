@@ -42,6 +42,11 @@ export interface MeshStatus {
   readonly zone: string;
   /** The directory of this node's identity and validator log. Undefined if the node persists nothing. */
   readonly dataDir: string | undefined;
+  /**
+   * Only in a page that has a data directory: whether the browser has agreed to keep it when its disk runs low. It is
+   * `'asked'` until the browser or its user answers.
+   */
+  readonly persistence?: 'asked' | 'granted' | 'denied' | undefined;
   /** Whether other nodes of this user on this machine join this one without being given an address. */
   readonly discoverable: boolean;
   /** Version of the quorate package. */

@@ -7,6 +7,7 @@ import { createLibp2p } from 'libp2p';
 import { asError, QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
+import { allowUnrefOfChannels } from '../../base/runtimes.ts';
 import type { Libp2pOptions } from '../libp2p-options.ts';
 import { connectTimeoutMs } from '../network.ts';
 import type { Connections } from './connections.ts';
@@ -55,6 +56,7 @@ const negotiationTimeoutMs = 10_000;
 
 export async function createNode(settings: NodeSettings): Promise<Node> {
   const { identity, clock, meter, version, connections } = settings;
+  allowUnrefOfChannels();
   const guard = new TransportGuard(settings.transport);
   const libp2p: Libp2p = await createLibp2p({
     start: false,

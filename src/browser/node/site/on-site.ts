@@ -8,6 +8,7 @@ import type { ResolvedOptions } from '../../../node/options.ts';
 import type { Assembly, MeshParts } from '../../../node/parts.ts';
 import { realHost } from '../../../node/site/real-host.ts';
 import { canLock, lockDataDir } from '../../storage/data-dir.ts';
+import { askForPersistence } from './persistence.ts';
 
 /** The default value of `listen`. */
 const defaultListen = '/ip4/127.0.0.1/tcp/0';
@@ -29,7 +30,9 @@ export async function assembleOnSite<Custom>(assembly: Assembly<Custom>): Promis
   };
   addEventListener('pagehide', leave);
   lifecycle.add('page', () => removeEventListener('pagehide', leave));
-  return assemble(own, platform);
+  const parts = await assemble(own, platform);
+  if (dataDir === undefined) return parts;
+  return { ...parts, persistence: askForPersistence((error) => assembly.onError(error, 'persistent storage')) };
 }
 
 function checkOptions<Custom>(options: ResolvedOptions<Custom>): void {

@@ -1,0 +1,57 @@
+/**
+ * What differs between Node.js, Bun and Deno. No other file asks which of them it runs on. The command
+ * line loads this file first, so it must stay loadable by old versions of Node.js.
+ */
+import { tooOld } from './version.ts';
+
+/** Returns why Quorate cannot run in this process, or undefined if it can. */
+export function runtimeProblem(): string | undefined {
+  const problem = tooOld(process.versions.node);
+  // Loading SQLite would take time, and some versions print a warning.
+  if (problem !== undefined || process.getBuiltinModule('node:module').isBuiltin('node:sqlite')) return problem;
+  return `Quorate needs node:sqlite, which ${process.execPath} does not offer. Start it without --no-experimental-sqlite, or use a newer version.`;
+}
+
+/**
+ * Lets the process end after libp2p has stopped. Its peer store opens a global `BroadcastChannel`, never closes it, and
+ * calls `unref` if there is one. Deno has that method only on the subclass in `node:worker_threads`.
+ */
+export function allowUnrefOfChannels(): void {
+  const { prototype } = globalThis.BroadcastChannel;
+  if (Reflect.has(prototype, 'unref')) return;
+  Reflect.set(prototype, 'unref', process.getBuiltinModule('node:worker_threads').BroadcastChannel.prototype.unref);
+}
+
+/** Whether `node:tls` can do libp2p's handshake. On Deno it fails with "unsupported protocol". */
+export const hasLibp2pTls = (): boolean => process.versions['deno'] === undefined;
+
+/** SQLite's primary result codes. `error` is what a missing table or column gives. */
+export const sqliteResults = {
+  error: 1,
+  busy: 5,
+  readOnly: 8,
+  io: 10,
+  corrupt: 11,
+  full: 13,
+  cannotOpen: 14,
+  notADatabase: 26,
+} as const;
+
+/** How SQLite's messages begin. */
+const sqliteMessages: readonly (readonly [RegExp, number])[] = [
+  [/^no such (table|column)/, sqliteResults.error],
+  [/^database is locked/, sqliteResults.busy],
+  [/^attempt to write a readonly database/, sqliteResults.readOnly],
+  [/^disk I\/O error/, sqliteResults.io],
+  [/^(database disk image is malformed|malformed database schema)/, sqliteResults.corrupt],
+  [/^database or disk is full/, sqliteResults.full],
+  [/^unable to open database file/, sqliteResults.cannotOpen],
+  [/^file is not a database/, sqliteResults.notADatabase],
+];
+
+/** Returns the primary result code of an error of SQLite. Deno gives only the message when `exec` or opening fails. */
+export function sqliteResultOf(error: unknown): number | undefined {
+  const { errcode, code, message } = error as { errcode?: number; code?: string; message: string };
+  if (errcode !== undefined) return errcode & 0xff;
+  return code === 'ERR_SQLITE_ERROR' ? sqliteMessages.find(([start]) => start.test(message))?.[1] : undefined;
+}
