@@ -6,10 +6,10 @@
  *   `npm test -- types imports` runs only the named checks, of any tier.
  * - `npm run test:fast` checks only what a change touches, and `npm run test:fast -- test/cli` also the tests there.
  */
-import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { performance } from 'node:perf_hooks';
+import spawn from 'cross-spawn'; // On Windows, the tools are .cmd files, which the spawn of Node.js refuses.
 import type { JsonTestResults } from 'vitest/node';
 import type { Tier } from '../test/tiers.ts';
 import { changedFiles, testsOf } from './touched.ts';
