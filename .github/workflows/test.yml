@@ -49,7 +49,9 @@ jobs:
       - name: Build, types and lint
         run: node scripts/check.ts build types page-types lint
       - name: Tests that need no namespaces, mounts, file modes or signals
-        run: npx vitest run test/base/ test/crdt/ test/testing/ test/mesh/messaging.test.ts test/mesh/coordination.test.ts
+        run: >-
+          npx vitest run test/base/ test/crdt/ test/testing/ test/mesh/messaging.test.ts test/mesh/coordination.test.ts
+          test/control/systems.test.ts test/storage/rename-over.test.ts
         env:
           QUORATE_TEST_BUILD: '1'
       - name: A node in the background, and commands that find it
