@@ -9,7 +9,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import spawn from 'cross-spawn'; // On Windows, the tools are .cmd files, which the spawn of Node.js refuses.
+import { spawn } from 'cross-spawn'; // On Windows, the tools are .cmd files, which the spawn of Node.js refuses.
 import type { JsonTestResults } from 'vitest/node';
 import type { Tier } from '../test/tiers.ts';
 import { changedFiles, testsOf } from './touched.ts';
