@@ -53,7 +53,7 @@ jobs:
           npx vitest run test/base/ test/crdt/ test/testing/ test/mesh/messaging.test.ts test/mesh/coordination.test.ts
           test/control/systems.test.ts test/storage/rename-over.test.ts
         env:
-          QUORATE_TEST_BUILD: '1'
+          QUORATE_TEST_BUILD: "1"
       - name: A node in the background, and commands that find it
         shell: bash
         run: |
