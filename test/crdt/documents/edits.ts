@@ -83,7 +83,7 @@ export function edit(doc: Y.Doc, rng: Rng): void {
   else if (list instanceof Y.Array) list.insert(at, [value(rng), value(rng)]);
   else if (list instanceof Y.XmlElement && rng.below(2) === 0) list.setAttribute(key, 'value');
   else if (list instanceof Y.XmlFragment) list.insert(at, [rng.below(2) ? new Y.XmlElement('p') : new Y.XmlText('x')]);
-  else if (rng.below(4) === 0) list.format(at, length, { bold: pick(rng, [true, null]) });
+  else if (rng.below(4) < 1) list.format(at, length, { bold: pick(rng, [true, null]) });
   else if (rng.below(8) === 0) list.insertEmbed(at, { image: 'a.png' });
   else list.insert(at, pick(rng, ['a', 'text', 'é😀']));
 }
