@@ -71,6 +71,7 @@ async function edit(session: string, file: string, subagent?: string): Promise<s
     hookSpecificOutput?: { permissionDecision: string; permissionDecisionReason: string };
     agent_message?: string;
   };
+  expect(JSON.stringify(answer)).not.toContain('did not check');
   if (answer.hookSpecificOutput !== undefined) expect(answer.hookSpecificOutput.permissionDecision).toBe('deny');
   return answer.hookSpecificOutput?.permissionDecisionReason ?? answer.agent_message;
 }
