@@ -212,7 +212,10 @@ it('removes what the released commit has set up, without a trace', async () => {
   const released = join(await releasedPackage('bfe389bf'), 'dist/cli/main.js');
   for (const isUpdated of [false, true]) {
     await run(process.execPath, [released, 'repo'], { cwd: root, env: environment() });
-    if (isUpdated) expect(await repo(root)).toContain('has the file: Claude Code, Codex, Gemini CLI, Cursor\n');
+    if (isUpdated)
+      expect(await repo(root)).toMatch(
+        /has the file: Claude Code, Codex, Gemini CLI, Cursor\n.*Gemini CLI: not when an editor starts it/s,
+      );
     await repo(root, 'remove');
     expect(everything()).toEqual(before);
   }

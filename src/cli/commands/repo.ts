@@ -80,9 +80,9 @@ export const repo = command({
         return exitCodes.ok;
       }
       const board = await readBoard(client, here);
-      const { agents, steps, problems } = setUp;
+      const { agents, steps, gaps, problems } = setUp;
       const text = `\n${describeBoard(board, (one) => board.questions.indexOf(one) + 1)}`;
-      terminal.out(json ? `${toJson({ root: here.root, agents, steps, problems, ...board })}\n` : text);
+      terminal.out(json ? `${toJson({ root: here.root, agents, steps, gaps, problems, ...board })}\n` : text);
       return exitCodes.ok;
     } catch (error) {
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
@@ -99,6 +99,8 @@ interface SetUp {
   readonly agents: readonly string[];
   /** The agents among them that run the hooks only after the user has confirmed something there. */
   readonly steps: readonly string[];
+  /** The ways to start them in which they run no hooks. */
+  readonly gaps: readonly string[];
   readonly problems: readonly string[];
   readonly isChanged: boolean;
 }
@@ -122,11 +124,16 @@ async function setUpAll(
   ]);
   const untold = failed.filter((problem) => !found.some((one) => one.includes(problem)));
   const steps = asking.flatMap(({ name, step }) => (step === undefined ? [] : [`${name}: not until you ${step}`]));
+  const gaps = asking.flatMap(({ name, except }) => (except === undefined ? [] : [`${name}: not ${except}.`]));
   const problems = [...(isProxied(process.env) ? [proxyProblem] : []), ...untold, ...found];
-  return { agents: asking.map(({ name }) => name), steps, problems, isChanged: files.length > 0 };
+  return { agents: asking.map(({ name }) => name), steps, gaps, problems, isChanged: files.length > 0 };
 }
 
-function describeSetUp(checkout: Checkout, { agents, steps, problems, isChanged }: SetUp, isNew: boolean): string {
+function describeSetUp(
+  checkout: Checkout,
+  { agents, steps, gaps, problems, isChanged }: SetUp,
+  isNew: boolean,
+): string {
   const names = agents.map((name) => paint.bold(name)).join(', ');
   const asking = `Before an edit in ${checkout.root}, these${isChanged ? ' now' : ''} ask whether another agent has the file: ${names}\n`;
   const none = `Claude Code, Codex, Gemini CLI and Cursor can ask before they edit, and none was found. Others can use the tools: ${invocation()} mcp --help\n`;
@@ -135,7 +142,7 @@ function describeSetUp(checkout: Checkout, { agents, steps, problems, isChanged 
   const process = isNew ? 'A process in the background decides who edits what. ' : '';
   const undo = isChanged || isNew ? `${process}To undo everything: ${paint.cyan(`${invocation()} repo remove`)}\n` : '';
   const lines = (some: readonly string[]): string => some.map((line) => paint.yellow(`  ${line}\n`)).join('');
-  return first + lines(steps) + restart + lines(problems) + undo;
+  return first + lines([...steps, ...gaps]) + restart + lines(problems) + undo;
 }
 
 /** Describes which mesh this machine has joined, and how another machine can join. */

@@ -36,12 +36,13 @@ async function checkProcess(background: Background, { hook, port }: Endpoint, ru
   }
 }
 
-function findingsOf({ name, hooks, tools, leak, step }: Inspection): readonly Finding[] {
+function findingsOf({ name, except, hooks, tools, leak, step }: Inspection): readonly Finding[] {
   const found = [
     hooks && fail(check, `${name}: edits are not checked`, hooks),
     !hooks && step && warn(check, `${name}: edits are not checked yet`, `You must ${step}.`),
     tools && tools !== hooks && warn(check, `${name}: the tools of quorate are missing`, tools),
     leak && fail(check, `${name}: the secret can get into a commit`, leak),
   ].filter((one) => typeof one === 'object');
-  return found.length > 0 ? found : [ok(check, `${name} asks before each edit, and has the tools`)];
+  const but = except === undefined ? '' : `, but not ${except}`;
+  return found.length > 0 ? found : [ok(check, `${name} asks before each edit, and has the tools${but}`)];
 }

@@ -19,6 +19,8 @@ import {
 
 export interface Host {
   readonly name: string;
+  /** The ways to start it in which it runs no hooks, whatever its settings say. */
+  readonly except?: string;
   /** Reports whether the user has installed or used this agent. */
   isHere(): boolean;
   /** Returns advice if a server named `quorate` in another file would collide with ours. */
@@ -119,6 +121,7 @@ const codex: Host = {
 
 const gemini: Host = {
   name: 'Gemini CLI',
+  except: 'when an editor starts it (--acp), or with --skip-trust',
   isHere: () => isInstalled('gemini') || existsSync(join(homeOf('GEMINI_CLI_HOME', ''), '.gemini')),
   switches: geminiSwitches,
   entries(place) {

@@ -24,6 +24,8 @@ export interface Plan {
 /** How an agent is really set up. It is protected if there is nothing wrong with `hooks`, and no `step` is left. */
 export interface Inspection {
   readonly name: string;
+  /** When it runs no hooks all the same. */
+  readonly except: string | undefined;
   /** Why edits are not checked, and what to do. */
   readonly hooks: string | undefined;
   /** Why the tools cannot be used, and what to do. */
@@ -102,6 +104,7 @@ export function inspect({ host, hooks, tools }: Plan, place: Place, again: strin
   const open = filesOf(tools.entries).find((file) => hasSecret(file, place.endpoint.secret) && !isIgnored(file));
   return {
     name: host.name,
+    except: host.except,
     hooks: noHooks ?? switches.hooks,
     tools: noTools ?? switches.tools,
     leak: open && `${open} has the secret, and git does not ignore it. Run: ${again}`,
