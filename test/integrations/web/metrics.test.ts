@@ -33,7 +33,8 @@ it('has the figures of the node, and those of libp2p beside them', async () => {
     'quorate_agents{quorate_node="ada-1"} 1',
     'quorate_ready{quorate_node="ada-1"} 1',
     'quorate_network_io_bytes_total{quorate_node="ada-1",network_io_direction="transmit"} 0',
-    'libp2p_transport_manager_listeners 1',
+    'libp2p_transport_manager_transports 3',
+    'libp2p_tcp_inbound_connections{address="127.0.0.1:',
     'process_cpu_seconds_total ',
   ]) {
     expect(text).toContain(`\n${line}`);
