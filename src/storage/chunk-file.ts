@@ -12,7 +12,7 @@ import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { type ChunkStore, type ChunkView, isHash } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import { makeDirectory } from './log-files.ts';
-import { sqlite } from './sqlite.ts';
+import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
 import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
 
@@ -195,11 +195,6 @@ class Reader implements ChunkView {
     }
   }
 }
-
-export const isDamageInSqlite = (error: unknown): boolean =>
-  [sqliteResults.error, sqliteResults.corrupt, sqliteResults.notADatabase].some(
-    (result) => result === sqliteResultOf(error),
-  );
 
 function explain(path: string, error: unknown): QuorateError {
   if (isDamageInSqlite(error)) return damaged(path, error);

@@ -3,8 +3,8 @@ import { link, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { isDamageInSqlite, openChunkFile, removeChunkFile } from './chunk-file.ts';
-import { sqlite } from './sqlite.ts';
+import { openChunkFile, removeChunkFile } from './chunk-file.ts';
+import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
 
 type Row = Readonly<Record<string, unknown>>;

@@ -1,4 +1,5 @@
 import type * as Sqlite from 'node:sqlite';
+import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { oldestNode } from '../base/version.ts';
 
 /** Loads SQLite and suppresses the "experimental" warning of older Node.js versions, which users cannot act on. */
@@ -16,3 +17,8 @@ export function sqlite(): typeof Sqlite {
     `this Node.js, ${process.version}, has no SQLite to lock it with. Use Node.js ${oldestNode} or newer`,
   );
 }
+
+export const isDamageInSqlite = (error: unknown): boolean =>
+  [sqliteResults.error, sqliteResults.corrupt, sqliteResults.notADatabase].some(
+    (result) => result === sqliteResultOf(error),
+  );

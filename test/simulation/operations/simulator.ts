@@ -48,7 +48,13 @@ export class Simulator implements AsyncDisposable {
       resourceLimits: { maxYoungGenerationSizeMb: 192 },
     });
     this.#worker.postMessage(job);
-    return (await once(this.#worker, 'message'))[0];
+    try {
+      return (await once(this.#worker, 'message'))[0];
+    } catch (error) {
+      // The thread has ended, and would never answer the next job.
+      this.#worker = undefined;
+      throw error;
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

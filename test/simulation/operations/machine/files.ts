@@ -106,6 +106,8 @@ export const fsPromises = inPlaceOf(realPromises, {
   constants: realFs.constants,
   access: (path: string) => call((disk) => void disk.get(path)),
   stat: (path: string) => call((disk) => statsOf(disk.get(path))),
+  // The disk has no links, and heeds case.
+  realpath: (path: string) => call((disk) => disk.get(path) && path),
   statfs: () => call((disk) => ({ bsize: 4096, bavail: disk.isFull ? 0 : 1 << 22 })),
   readdir: (path: string, options?: { withFileTypes?: boolean }) =>
     call((disk) =>
