@@ -1,6 +1,6 @@
 /**
  * Brings the text of a settings file to a wanted state. Our entries are recognised by what they call, not by a record,
- * so they are found after a rename, in a copy, and as any release wrote them.
+ * so they are found after a rename or in a copy, whichever release wrote them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Entry } from '../files.ts';
