@@ -6,7 +6,7 @@ export interface CommandContext {
   readonly seq: number;
   /** Agreed time in milliseconds since 1970. It never decreases. Never use another clock. */
   readonly time: number;
-  /** The node that signed the command. */
+  /** The node that sent the command. */
   readonly client: NodeId;
   /** The validators at this sequence number, in their configured order; the same at every replica. */
   readonly validators: readonly NodeId[];
@@ -34,6 +34,8 @@ export interface Application {
   readonly work?: number;
   /** True if a snapshot costs only what has changed since the last. Heavy batches then bring checkpoints forward. */
   readonly isIncremental?: boolean;
+  /** True once the state shows that every validator runs this release, and so knows its forms of messages. */
+  readonly isUpgraded?: boolean;
   /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
   readonly format?: number;
   /**

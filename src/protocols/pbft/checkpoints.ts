@@ -29,6 +29,7 @@ import {
   type Turn,
   votes,
 } from './state.ts';
+import { dropUnsigned } from './unsigned.ts';
 
 /** Takes a checkpoint. Call it after executing the last sequence of a checkpoint interval. */
 export function makeCheckpoint(turn: Turn): void {
@@ -189,6 +190,7 @@ function enterEpoch(turn: Turn, group: Group): void {
   const { low } = state.log;
   state.log.slots.clear();
   state.log.highest = low;
+  dropUnsigned(state, group);
   state.group = group;
   Object.assign(state, { view: 0, active: true, attempt: 0, clock: undefined });
   if (isPrimary(state)) takeOverClock(state, now);

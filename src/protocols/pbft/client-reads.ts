@@ -10,7 +10,7 @@ import {
   silentSince,
 } from './client-state.ts';
 import { quorumOf, weakQuorumOf } from './group.ts';
-import { digestOf, type ReadReply } from './messages.ts';
+import type { ReadReply } from './messages.ts';
 
 export function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 'read' }>): void {
   const { state, now } = turn;
@@ -48,9 +48,8 @@ export function onReadReply(turn: ClientTurn, from: NodeId, { number, epoch, res
   const read = state.reads.get(number);
   // A replica in an earlier epoch lacks writes. In a later epoch, the quorum is not the one that this client knows.
   if (read === undefined || epoch !== state.group.epoch) return;
-  read.replies.set(from, digestOf(result));
   const needed = read.ordered === undefined ? weakQuorumOf(state.group) : quorumOf(state.group);
-  if (!agreed(read.replies, from, needed)) return;
+  if (!agreed(read.replies, from, result, needed)) return;
   state.reads.delete(number);
   complete(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
 }

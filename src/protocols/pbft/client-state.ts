@@ -2,7 +2,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
-import type { Digest, Operation, Request } from './messages.ts';
+import { type Digest, digestOf, type Operation, type Request } from './messages.ts';
 import type { ValidationContext } from './validate.ts';
 
 /** A command that a caller is waiting for. */
@@ -17,7 +17,8 @@ export interface Queued extends Waiting {
 }
 
 export interface Outstanding {
-  readonly request: Request;
+  /** An unsigned request is replaced by its signed form at the first retry. */
+  request: Request;
   /** The waiter for each command of the request; undefined once that command has timed out. */
   readonly waiting: (Waiting | undefined)[];
   /** The earliest deadline among the waiters. */
@@ -43,6 +44,8 @@ export interface ClientState {
   readonly options: ClientOptions;
   readonly context: ValidationContext & { readonly groups: Map<number, Group> };
   group: Group;
+  /** True once a validator of `group` has said that requests need no signature (unsigned.ts). */
+  isInvited: boolean;
   /** The last view that each validator reported. */
   readonly views: Map<NodeId, number>;
   /** When each validator's last message arrived. */
@@ -94,6 +97,7 @@ export function createClient(setup: ClientSetup): ClientState {
     options: { ...defaultClientOptions, ...setup.options },
     context: setup.context,
     group: setup.group,
+    isInvited: false,
     views: new Map(),
     heardAt: new Map(),
     unreachable: new Set(),
@@ -125,9 +129,11 @@ export function complete(turn: ClientTurn, id: number, outcome: CommandOutcome):
   turn.effects.push({ type: 'settled', id, outcome });
 }
 
-/** Returns true if at least `needed` validators sent the same reply as `from`. */
-export function agreed(replies: ReadonlyMap<NodeId, Digest>, from: NodeId, needed: number): boolean {
-  const digest = replies.get(from);
+/** Counts the reply of `from`. Returns true if at least `needed` validators have sent this result. */
+export function agreed(replies: Map<NodeId, Digest>, from: NodeId, result: Uint8Array, needed: number): boolean {
+  if (needed === 1) return true;
+  const digest = digestOf(result);
+  replies.set(from, digest);
   let same = 0;
   for (const other of replies.values()) if (other === digest) same++;
   return same >= needed;

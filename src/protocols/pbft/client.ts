@@ -1,7 +1,7 @@
 /**
  * The client side of the protocol, pure like the replica: `stepClient(state, input, now) → effects`.
  *
- * Intuition: commands submitted while others are in flight are bundled into one signed request. A result counts once
+ * Intuition: commands submitted while others are in flight are bundled into one request. A result counts once
  * f + 1 validators report it, since one of them is honest. A request goes to the primary first. If it is unanswered,
  * it goes to all validators, so that they detect a primary that ignores it. Occasionally a request also goes to one
  * backup from the start, so that a primary that is merely slow is detected too (adaptive-timeout.ts).
@@ -13,6 +13,7 @@
  * - A command abandoned at its deadline is acknowledged, so it cannot run after the next request.
  *   Its outcome is reported as unknown.
  */
+import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
 import { expireReads, onReadReply, restartReads, startRead } from './client-reads.ts';
@@ -35,8 +36,8 @@ import { type GroupParameters, weakQuorumOf } from './group.ts';
 import {
   bodyBytes,
   type CatchUp,
-  digestOf,
   emptyStatus,
+  isUnsigned,
   type Operation,
   type Reply,
   type Request,
@@ -143,17 +144,20 @@ function bundle(queue: Queued[], limits: GroupParameters): { operation: Operatio
   return { operation: { kind: 'commands', commands }, taken: queue.splice(0, commands.length) };
 }
 
-function issue(
-  turn: ClientTurn,
-  place: Pick<Request, 'session' | 'number' | 'acknowledged'>,
-  operation: Operation,
-  waiting: readonly Waiting[],
-): Outstanding {
+type Place = Pick<Request, 'session' | 'number' | 'acknowledged'>;
+
+function makeRequest(state: ClientState, place: Place, operation: Operation, isSigned: boolean): Request {
+  const { self: client, context } = state;
+  const { session, number, acknowledged } = place;
+  const body = requestBody({ client, session, number, acknowledged, operation });
+  const signature = isSigned ? state.sign(bodyBytes(context.groupId, 'request', body)) : context.groupId;
+  const bytes = requestBytes(body, signature);
+  return { type: 'request', client, session, number, acknowledged, operation, signature, bytes };
+}
+
+function issue(turn: ClientTurn, place: Place, operation: Operation, waiting: readonly Waiting[]): Outstanding {
   const { state, now } = turn;
-  const content = { client: state.self, ...place, operation };
-  const body = requestBody(content);
-  const signature = state.sign(bodyBytes(state.context.groupId, 'request', body));
-  const request: Request = { type: 'request', ...content, signature, bytes: requestBytes(body, signature) };
+  const request = makeRequest(state, place, operation, !state.isInvited);
   turn.effects.push({ type: 'send', to: addressees(turn, request), message: request });
   return {
     request,
@@ -209,11 +213,15 @@ function onMessage(turn: ClientTurn, { from, message }: Accepted): void {
 function onReply(turn: ClientTurn, from: NodeId, reply: Reply): void {
   const { state } = turn;
   if (reply.client !== state.self) return;
+  if (reply.number === 0) {
+    const { group, context } = state;
+    state.isInvited ||= group.f === 0 && reply.epoch === group.epoch && sameBytes(reply.result, context.groupId);
+    return;
+  }
   const opening = reply.session === 0 ? state.opening : undefined;
   const entry = opening ?? (reply.session === state.session ? state.outstanding.get(reply.number) : undefined);
   if (entry === undefined || entry.request.number !== reply.number) return;
-  entry.replies.set(from, digestOf(reply.result));
-  if (!agreed(entry.replies, from, weakQuorumOf(state.group))) return;
+  if (!agreed(entry.replies, from, reply.result, weakQuorumOf(state.group))) return;
   const outcome = decodeOutcome(reply.result);
   if (outcome === undefined) return;
   notePace(turn, entry);
@@ -305,6 +313,9 @@ function giveUp(turn: ClientTurn, entry: Outstanding): void {
 
 function retry(turn: ClientTurn, entry: Outstanding): void {
   const { state, now } = turn;
+  const { request } = entry;
+  // The validators may have come to need signatures.
+  if (isUnsigned(request, state.context)) entry.request = makeRequest(state, request, request.operation, true);
   turn.effects.push({ type: 'send', to: state.group.validators, message: entry.request });
   // The validators may have changed. Any validator answers this query at once.
   askValidators(turn);
@@ -347,6 +358,7 @@ function learnGroup(turn: ClientTurn, { epochs, checkpoint }: CatchUp): void {
     state.context.groups.set(head.group.epoch, head.group);
     if (head.group.epoch <= state.group.epoch) continue;
     state.group = head.group;
+    state.isInvited = false;
     state.views.clear();
     for (const entry of state.outstanding.values()) entry.replies.clear();
     state.opening?.replies.clear();

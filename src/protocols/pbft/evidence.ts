@@ -1,7 +1,7 @@
 /**
  * Proof that a replica equivocated: two contradictory statements that it signed. An honest replica never signs both,
  * because it persists each vote before sending it, and resends it unchanged. Anyone who knows the group can verify
- * the pair offline.
+ * the pair offline. With f = 0 pre-prepares may be unsigned: the pair then only tells this node's operator of a fault.
  */
 import { encodeMessage } from './encoding.ts';
 import type { Checkpoint, PrePrepare, Prepare, ViewChange } from './messages.ts';

@@ -27,6 +27,7 @@ import {
   type Turn,
   votes,
 } from './state.ts';
+import { inviteUnsigned, takesRequest } from './unsigned.ts';
 
 /** Executes the batches that are ready, or as many as one input may. Returns true if it executed any. */
 export function executeReady(turn: Turn): boolean {
@@ -105,6 +106,8 @@ function reply(turn: Turn, { client, session, number }: Request, result: Uint8Ar
  */
 export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   const { state, now } = turn;
+  if (!takesRequest(state, from, request)) return;
+  inviteUnsigned(turn, from, request);
   const standing = standingOf(state.replicated.sessions, request, parametersOf(state));
   if (standing.kind === 'answered') {
     if (from === request.client) reply(turn, request, standing.result);

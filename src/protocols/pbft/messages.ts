@@ -5,9 +5,10 @@
  * Only messages that must convince a third party are signed: requests, pre-prepares, prepares, checkpoints, view
  * changes and new views. The others (commits, claims, status, transfers, replies) rely on the authenticated channel,
  * which saves a signature. TOCS 2002 section 3 makes the same split between public-key signatures and authenticators.
+ * With f = 0, requests and pre-prepares go unsigned too (unsigned.ts).
  */
 import { hash } from 'node:crypto';
-import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import { Reader, sameBytes, Writer } from '../../base/encoding/byte-fields.ts';
 import { blob, bool, digest, type Field, list, record, uint, type ValueOf } from '../../base/encoding/byte-records.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { groupFields, nodeId } from './group.ts';
@@ -74,6 +75,11 @@ export interface Batch {
 
 export const signatureLength = 64;
 export const signature = blob(signatureLength);
+/** Returns true if the id of this group stands in place of the signature. */
+export const isUnsigned = (
+  message: { readonly signature: Uint8Array },
+  { groupId }: { readonly groupId: Uint8Array },
+): boolean => message.signature.length === groupId.length && sameBytes(message.signature, groupId);
 /** A blob that only the size limit of its message bounds. */
 export const rest = blob(Number.POSITIVE_INFINITY);
 

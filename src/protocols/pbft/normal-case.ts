@@ -51,6 +51,7 @@ import {
   toleranceOf,
   votes,
 } from './state.ts';
+import { omitsSignatures } from './unsigned.ts';
 
 /**
  * Proposes batches while requests are pending and there is room in flight. After an idle period, the first request is
@@ -98,12 +99,15 @@ function hasRoom({ state, now }: Turn): boolean {
   return bytes < parametersOf(state).maxBatchBytes / 4;
 }
 
-/** Signs a proposal of this primary in the current view. */
+/** Makes a proposal of this primary in the current view, signed unless the group needs no signature. */
 export function signProposal(turn: Turn, seq: number, digest: Digest): Proposal {
   const { state } = turn;
   const epoch = state.group.epoch;
-  const bytes = proposalBytes(state.context.groupId, 'prePrepare', epoch, state.view, seq, digest);
-  return { epoch, view: state.view, seq, digest, replica: state.self, signature: state.sign(bytes) };
+  const { groupId } = state.context;
+  const signature = omitsSignatures(state)
+    ? groupId
+    : state.sign(proposalBytes(groupId, 'prePrepare', epoch, state.view, seq, digest));
+  return { epoch, view: state.view, seq, digest, replica: state.self, signature };
 }
 
 export function onPrePrepare(turn: Turn, message: PrePrepare): void {

@@ -216,6 +216,13 @@ function pruneQueue(
   if (queue.requests.size === 0) pending.clients.delete(queue.client);
 }
 
+export function removeWhere(pending: Pending, test: (request: Request) => boolean): void {
+  for (const queue of pending.clients.values()) {
+    for (const [key, { request }] of queue.requests) if (test(request)) remove(pending, queue, key);
+    if (queue.requests.size === 0) pending.clients.delete(queue.client);
+  }
+}
+
 /** How long a stray request is kept. Its client resends it for as long as it still wants it. */
 const strayMs = 10_000;
 

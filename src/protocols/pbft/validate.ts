@@ -16,9 +16,11 @@ import {
   checkpointBytes,
   type Digest,
   type Endorsement,
+  isUnsigned,
   type Message,
   type NewView,
   type PreparedCertificate,
+  type Proposal,
   proposalBytes,
   type Request,
   type ViewChange,
@@ -85,6 +87,8 @@ function check(
   const { message } = decoded;
   switch (message.type) {
     case 'request':
+      // Whether the sender of an unsigned request is believed depends on the replica's state (`takesRequest`).
+      if (isUnsigned(message, context)) return undefined;
       claims.push(requestClaim(context, message, decoded.requestBodies[0] as Uint8Array));
       return undefined;
     case 'prePrepare': {
@@ -92,8 +96,10 @@ function check(
       if (group === undefined) return 'unknown-epoch';
       if (message.replica !== primaryOf(group, message.view)) return 'not-a-member';
       if (message.batch !== undefined && message.batch.digest !== message.digest) return 'bad-digest';
-      claims.push(voteClaim(context, 'prePrepare', message));
+      const isBelieved = group.f === 0 && isValidator(group, from);
+      if (!(isBelieved && isUnsigned(message, context))) claims.push(voteClaim(context, 'prePrepare', message));
       message.batch?.requests.forEach((request, index) => {
+        if (isBelieved && isUnsigned(request, context)) return;
         claims.push(requestClaim(context, request, decoded.requestBodies[index] as Uint8Array));
       });
       return undefined;
@@ -148,13 +154,14 @@ function requestClaim(context: ValidationContext, request: Request, body: Uint8A
   };
 }
 
-function voteClaim(
-  context: ValidationContext,
-  type: 'prePrepare' | 'prepare',
-  vote: { epoch: number; view: number; seq: number; digest: Digest; replica: NodeId; signature: Uint8Array },
-): SignatureClaim {
+function voteClaim(context: ValidationContext, type: 'prePrepare' | 'prepare', vote: Proposal): SignatureClaim {
   const bytes = proposalBytes(context.groupId, type, vote.epoch, vote.view, vote.seq, vote.digest);
   return { signer: vote.replica, bytes, signature: vote.signature };
+}
+
+/** Adds the claim for a pre-prepare inside a signed body. With f = 0 the signer's word stands for an unsigned one. */
+function claimProposal(context: ValidationContext, group: Group, proposal: Proposal, claims: SignatureClaim[]): void {
+  if (group.f > 0 || !isUnsigned(proposal, context)) claims.push(voteClaim(context, 'prePrepare', proposal));
 }
 
 // Certificates. Each check adds the claims it depends on.
@@ -199,7 +206,7 @@ function checkCertificate(
   if (prepares.length < preparesNeededBy(group) || !distinctValidators(group, prepares)) return false;
   if (prepares.some(({ replica }) => replica === primary)) return false;
   const vote = { epoch: group.epoch, view, seq, digest };
-  claims.push(voteClaim(context, 'prePrepare', { ...vote, replica: primary, signature: certificate.signature }));
+  claimProposal(context, group, { ...vote, replica: primary, signature: certificate.signature }, claims);
   for (const endorsement of prepares) claims.push(voteClaim(context, 'prepare', { ...vote, ...endorsement }));
   return true;
 }
@@ -246,7 +253,7 @@ function checkNewView(context: ValidationContext, view: NewView, claims: Signatu
     const proposal = view.proposals[index];
     if (proposal?.seq !== seq || proposal.digest !== digest) return 'bad-certificate';
     const vote = { epoch: view.epoch, view: view.view, seq, digest };
-    claims.push(voteClaim(context, 'prePrepare', { ...vote, replica: view.replica, signature: proposal.signature }));
+    claimProposal(context, group, { ...vote, replica: view.replica, signature: proposal.signature }, claims);
   }
   const bytes = bodyBytes(context.groupId, 'newView', view.body);
   claims.push({ signer: view.replica, bytes, signature: view.signature });

@@ -8,13 +8,14 @@
  * - Linearizability: a read sees everything that any client was told before it began, by a write or by a read.
  * - Promises: an honest replica never signs two contents for one thing, restarts included.
  * - Justice: evidence names adversaries only, and convinces a third party.
+ * - Upgrade: no honest replica sends anything unsigned while one of an earlier release could be a validator.
  * - Time: the agreed time is the same everywhere, never goes back, and no liar pushes it ahead.
  * - Bounds: nothing in the state outgrows its limit.
  * Liveness is checked by the run itself: everything submitted is settled some time after the faults end.
  */
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
-import { type Message, statusSlots } from '../../../src/protocols/pbft/messages.ts';
+import { isUnsigned, type Message, statusSlots } from '../../../src/protocols/pbft/messages.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { checkEvidence, type Verify } from './judge.ts';
 
@@ -38,6 +39,7 @@ export class Checkers {
   readonly #acknowledged: { readonly position: number; readonly command: string; readonly chain: string }[] = [];
   /** The highest position a client has heard of. */
   acknowledgedLength = 0;
+  unsigned = 0;
 
   submit(command: string): void {
     this.#submitted.add(command);
@@ -144,6 +146,15 @@ export class Checkers {
       throw new Violation(`promises: ${replica} contradicts its ${type} of ${place} in epoch ${message.epoch}`);
     }
     this.#promises.set(key, content);
+  }
+
+  sentUnsigned(message: Message, groupId: Uint8Array, upgradesAt: number): void {
+    if (message.type !== 'request' && message.type !== 'prePrepare') return;
+    const requests = message.type === 'request' ? [message] : (message.batch?.requests ?? []);
+    const count = requests.filter((request) => isUnsigned(request, { groupId })).length;
+    this.unsigned += count;
+    if ((count > 0 || isUnsigned(message, { groupId })) && Math.max(0, this.#ledger.length - 1) < upgradesAt)
+      throw new Violation(`upgrade: an unsigned ${message.type} before all validators know it`);
   }
 
   bounds(state: ReplicaState): void {

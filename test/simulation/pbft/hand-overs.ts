@@ -46,6 +46,7 @@ export function handOverPlanFor(seed: number): Plan {
     faults: [
       { kind: 'load', everyMs: 4 + rng.below(8) },
       ...changes,
+      ...usual.faults.filter(({ kind }) => kind === 'badClient'),
       ...(rng.float() < 0.6 ? disturbances(rng, nodes, chaosMs) : []),
     ],
   };

@@ -24,9 +24,15 @@ export class Ledger implements Application {
   /** Filler that makes the state span several chunks. */
   #recent: string[] = [];
   readonly #onApply: (entry: Applied) => void;
+  readonly #upgradesAt: number;
 
-  constructor(onApply: (entry: Applied) => void = () => undefined) {
+  constructor(onApply: (entry: Applied) => void = () => undefined, upgradesAt = Number.POSITIVE_INFINITY) {
     this.#onApply = onApply;
+    this.#upgradesAt = upgradesAt;
+  }
+
+  get isUpgraded(): boolean {
+    return this.length >= this.#upgradesAt;
   }
 
   apply(command: Uint8Array, { seq }: Pick<CommandContext, 'seq'>): Uint8Array {

@@ -53,7 +53,7 @@ export interface NodeOptions {
   readonly onEvent: (event: ReplicaEvent) => void;
   /** Every message as the honest core sends it. */
   readonly onSend: (message: Message) => void;
-  readonly onVerdict: (verdict: string) => void;
+  readonly onVerdict: (verdict: string, from: NodeId) => void;
 }
 
 /** What the wall clocks show when virtual time begins. */
@@ -111,13 +111,13 @@ export class SimulatedReplica {
     const { keys, onVerdict } = this.#options;
     const inspected = inspect(bytes, from, this.state.context);
     if (!inspected.ok) {
-      onVerdict(inspected.verdict);
+      onVerdict(inspected.verdict, from);
       return;
     }
     if (!isNeeded(this.state, inspected.accepted.message)) return;
     const sound = inspected.claims.every((claim) => keys.verify(claim.signer, claim.bytes, claim.signature));
     if (sound) this.#feed({ type: 'message', accepted: inspected.accepted });
-    else onVerdict('bad-signature');
+    else onVerdict('bad-signature', from);
   }
 
   /** The transport reports that it cannot reach a peer. */

@@ -36,6 +36,8 @@ export interface Plan {
   /** Milliseconds of faults before everything is repaired. */
   readonly chaosMs: number;
   readonly maxInFlight: number;
+  /** The length of the ledger from which all validators run this release. */
+  readonly upgradesAt: number;
   readonly faults: readonly Fault[];
 }
 
@@ -92,6 +94,7 @@ export function planFor(seed: number, only?: readonly string[]): Plan {
     commandsPerClient: 6 + rng.below(14),
     chaosMs,
     maxInFlight: 1 + rng.below(4),
+    upgradesAt: pick(rng, [0, 0, 3, 10, Number.MAX_SAFE_INTEGER]),
     faults,
   };
 }

@@ -44,6 +44,16 @@ describe('the simulation itself', () => {
     expect(epochs).toBeGreaterThanOrEqual(plan.faults.filter(({ kind }) => kind === 'reconfigure').length);
   });
 
+  it('leaves out signatures once a group without liars is upgraded, and only then', () => {
+    const unsigned = (n: number, f: number, upgradesAt: number): number => {
+      const result = new Simulation({ ...planFor(7), n, f, upgradesAt, spares: 0, faults: [] }, false).run();
+      expect(result.violation).toBeUndefined();
+      return result.unsigned;
+    };
+    expect(unsigned(3, 0, 2)).toBeGreaterThan(0);
+    expect([unsigned(3, 0, 1e9), unsigned(4, 1, 0)]).toEqual([0, 0]);
+  });
+
   it('notices when more validators lie than the group was made for', () => {
     // n = 4 bears one liar; with two that vote for anything and tell everybody something else, some seed must break.
     const broken = Array.from({ length: 20 }, (_, index) => {

@@ -42,6 +42,8 @@ export interface RunResult {
   readonly epochs: number;
   /** Times that an honest replica proved another to be a liar. */
   readonly evidence: number;
+  /** Unsigned requests that honest replicas proposed or forwarded. */
+  readonly unsigned: number;
 }
 
 export class Simulation {
@@ -54,6 +56,7 @@ export class Simulation {
   readonly liars = new Set<NodeId>();
   readonly #applied = new Map<NodeId, Applied[]>();
   readonly #founders: Group;
+  readonly #groupId: Uint8Array;
   readonly #skews = new Map<number, { offset: number; rate: number }>();
   #owed = 0;
   #views = 0;
@@ -69,6 +72,7 @@ export class Simulation {
       Array.from({ length: plan.n }, (_, index) => nodeNumber(index)),
       plan.f,
     );
+    this.#groupId = createReplica(this.setupOf(0, false)).context.groupId;
     for (const fault of plan.faults) {
       if (fault.kind === 'skew') this.#skews.set(fault.replica, fault);
       if (fault.kind === 'adversary') this.liars.add(nodeNumber(fault.replica));
@@ -100,7 +104,7 @@ export class Simulation {
       sign: keys.signer(id),
       name: 'simulation',
       founders: this.#founders,
-      application: new Ledger((entry) => applied.push(entry)),
+      application: new Ledger((entry) => applied.push(entry), plan.upgradesAt),
       parameters: smallParameters,
       options: {
         requestTimeoutMs: 250,
@@ -124,9 +128,14 @@ export class Simulation {
       wallOffset: skew?.offset ?? 0,
       rate: skew?.rate ?? 1,
       maxSyncMs: this.plan.maxSyncMs,
-      onVerdict: () => undefined,
+      onVerdict: (verdict, from) => {
+        const isHonest = !liars.has(from) && this.replicas.some((one) => one.id === from);
+        if (isHonest && verdict === 'bad-signature')
+          throw new Violation(`justice: r${index} blames ${this.#name(from)}`);
+      },
       onSend: (message) => {
         if (!liars.has(id)) checkers.sent(id, message);
+        if (!liars.has(id)) checkers.sentUnsigned(message, this.#groupId, this.plan.upgradesAt);
         world.note(() => `r${index} sends ${describe(message)}`);
       },
       onEvent: (event) => {
@@ -166,6 +175,7 @@ export class Simulation {
       views: this.#views,
       epochs: Math.max(...this.replicas.map(({ state }) => state?.group.epoch ?? 0)),
       evidence: this.#evidence,
+      unsigned: this.checkers.unsigned,
     };
   }
 
@@ -314,7 +324,8 @@ export class Simulation {
         self: nodeNumber(200),
         sign: this.keys.signer(nodeNumber(200)),
         validators: this.replicas.slice(0, plan.n).map(({ id }) => id),
-        groupId: createReplica(this.setupOf(0, false)).context.groupId,
+        groupId: this.#groupId,
+        victims: this.clients.map(({ state }) => state),
         submitted: (command) => this.checkers.submit(command),
         until: plan.chaosMs + 2_000,
       });

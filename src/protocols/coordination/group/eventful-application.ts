@@ -47,6 +47,10 @@ export class EventfulApplication implements Application {
     return this.machine.format >= rowsFormat;
   }
 
+  get isUpgraded(): boolean {
+    return this.machine.format >= rowsFormat;
+  }
+
   get work(): number {
     return this.machine.work;
   }

@@ -6,6 +6,7 @@ import { censor } from './censor.ts';
 import { certificateForger } from './certificate-forger.ts';
 import { doubleVoter } from './double-voter.ts';
 import { equivocator } from './equivocator.ts';
+import { forger } from './forger.ts';
 import { garbler } from './garbler.ts';
 import { lyingCheckpoint } from './lying-checkpoint.ts';
 import { newViewLiar } from './new-view-liar.ts';
@@ -29,6 +30,7 @@ const catalogue: Readonly<Record<string, Corrupt>> = {
   certificateForger,
   doubleVoter,
   equivocator,
+  forger,
   garbler,
   lyingCheckpoint,
   newViewLiar,

@@ -1,5 +1,6 @@
 /** Clients that misbehave. Their key is their own, so what they sign is valid and what they say is not. */
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import type { ClientState } from '../../../../src/protocols/pbft/client-state.ts';
 import { encodeMessage, requestBody, requestBytes } from '../../../../src/protocols/pbft/encoding.ts';
 import { bodyBytes, type Operation, type Request } from '../../../../src/protocols/pbft/messages.ts';
 import type { World } from '../world.ts';
@@ -10,6 +11,7 @@ export interface BadClient {
   readonly sign: (bytes: Uint8Array) => Uint8Array;
   readonly validators: readonly NodeId[];
   readonly groupId: Uint8Array;
+  readonly victims: readonly Pick<ClientState, 'self' | 'session' | 'nextNumber'>[];
   readonly submitted: (command: string) => void;
   readonly until: number;
 }
@@ -17,6 +19,7 @@ export interface BadClient {
 /**
  * `flooder`: requests without end, for sessions it has and has not, far out of its window.
  * `twoFaced`: another content under the same number for every validator, and bad signatures for some.
+ * Both leave out signatures unasked, also in the names of others.
  */
 export function startBadClient(name: 'flooder' | 'twoFaced', client: BadClient): void {
   const { world, self, validators } = client;
@@ -24,16 +27,17 @@ export function startBadClient(name: 'flooder' | 'twoFaced', client: BadClient):
   // The sessions first opened get the lowest ids, so a guess is often right.
   let number = 1;
   const operation = (text: string): Operation => ({ kind: 'commands', commands: [Buffer.from(text)] });
-  const send = (to: NodeId, session: number, at: number, what: Operation, broken: boolean): void => {
+  const send = (to: NodeId, session: number, at: number, what: Operation, broken: boolean, name = self): void => {
     const content = {
-      client: self,
+      client: name,
       session,
       number: at,
       acknowledged: rng.float() < 0.5 ? at - 1 : 0,
       operation: what,
     };
     const body = requestBody(content);
-    const signature = client.sign(bodyBytes(client.groupId, 'request', body));
+    const isSigned = name === self && rng.float() < 0.6;
+    const signature = isSigned ? client.sign(bodyBytes(client.groupId, 'request', body)) : client.groupId.slice();
     if (broken) signature[0] = (signature[0] as number) ^ 1;
     const request: Request = { type: 'request', ...content, signature, bytes: requestBytes(body, signature) };
     world.send(self, to, encodeMessage(request));
@@ -47,6 +51,9 @@ export function startBadClient(name: 'flooder' | 'twoFaced', client: BadClient):
       const text = name === 'twoFaced' ? `bad${at}-${index}` : `bad${at}`;
       client.submitted(text);
       send(to, session, at, operation(rng.float() < 0.1 ? 'throw' : text), rng.float() < 0.1);
+      const victim = client.victims[rng.below(client.victims.length)];
+      if (victim?.session !== undefined)
+        send(to, victim.session, victim.nextNumber, operation('forged'), false, victim.self);
     });
     number++;
     world.after(5 + rng.float() * 30, act);
