@@ -2,11 +2,30 @@
 
 const floats = new DataView(new ArrayBuffer(4));
 
+/** The keys that were sorted last, by their number: records of one kind follow each other. */
+const recent: (readonly [given: readonly string[], sorted: readonly string[]] | undefined)[] = new Array(48).fill(
+  undefined,
+);
+const maxRecentLength = 32;
+
+/** Returns the keys of a record in canonical order. */
+export function sortedKeys(record: object): readonly string[] {
+  const keys = Object.keys(record);
+  if (keys.length < 2) return keys;
+  const known = recent[keys.length];
+  if (known?.[0].every((key, index) => key === keys[index])) return known[1];
+  const sorted = [...keys];
+  sortKeys(sorted);
+  const isSmall = keys.length < recent.length && (sorted.at(-1) as string).length <= maxRecentLength;
+  if (isSmall) recent[keys.length] = [keys, sorted];
+  return sorted;
+}
+
 /**
  * Sorts keys by their encoded bytes, shorter keys first. Uses insertion sort for short lists, which are common and
  * often already sorted.
  */
-export function sortKeys(keys: string[]): void {
+function sortKeys(keys: string[]): void {
   const order = keys.every(isAscii) ? byAscii : byUtf8;
   if (keys.length > 16) {
     keys.sort(order);

@@ -1,4 +1,5 @@
 import { isNumbered } from './numbered-fields.ts';
+import { asciiText } from './short-texts.ts';
 
 const keyCacheSize = 1024;
 /** After this many new field names in one message, its objects are created in dictionary mode (`emptyDictionary`). */
@@ -27,7 +28,7 @@ export class KeyCache {
   }
 
   /** Returns the string at that position, or undefined if it is not ASCII. */
-  read(bytes: Buffer, at: number, length: number): string | undefined {
+  read(bytes: Uint8Array, at: number, length: number): string | undefined {
     let hash = length;
     for (let index = 0; index < length; index++) {
       const byte = bytes[at + index] as number;
@@ -41,7 +42,7 @@ export class KeyCache {
       while (index < length && known.charCodeAt(index) === bytes[at + index]) index++;
       if (index === length) return known;
     }
-    const key = bytes.toString('latin1', at, at + length);
+    const key = asciiText(bytes, at, length) as string;
     this.#keys[slot] = key;
     this.count(key);
     return key;

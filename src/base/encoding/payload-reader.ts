@@ -11,11 +11,13 @@
 import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
 import { dateOfSeconds, halfFloat } from './canonical-forms.ts';
+import { copyBytes } from './copy-bytes.ts';
 import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
 import { KeyCache } from './key-cache.ts';
 import { collide } from './map-keys.ts';
 import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
 import { dateOfText, hintTags } from './other-forms.ts';
+import { asciiText, shortText } from './short-texts.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {
@@ -63,7 +65,8 @@ const replacement = '\ufffd';
 const names = new KeyCache();
 
 export class PayloadReader {
-  #bytes: Buffer = Buffer.alloc(0);
+  #bytes: Uint8Array = new Uint8Array(0);
+  #view: Buffer | undefined;
   #at = 0;
   #end = 0;
   #items = 0;
@@ -90,10 +93,11 @@ export class PayloadReader {
     this.#objects = objects;
     this.#trusted = trusted;
     names.begin();
-    this.#bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength);
+    this.#bytes = frame;
+    this.#view = undefined;
     this.#at = 0;
-    this.#end = frame.byteLength;
-    this.#items = Math.min(items, itemsPerByte * frame.byteLength);
+    this.#end = frame.length;
+    this.#items = Math.min(items, itemsPerByte * frame.length);
     this.#mostItems = this.#items;
     this.#heavyBytes = 0;
   }
@@ -109,6 +113,12 @@ export class PayloadReader {
 
   get offset(): number {
     return this.#at;
+  }
+
+  /** Most frames need none, and making it takes longer than reading them. */
+  get #buffer(): Buffer {
+    this.#view ??= Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset, this.#end);
+    return this.#view;
   }
 
   #need(length: number): void {
@@ -168,7 +178,7 @@ export class PayloadReader {
   #utf8(length: number): string {
     const at = this.#at;
     this.#at = at + length;
-    const text = this.#bytes.toString('utf8', at, at + length);
+    const text = this.#buffer.toString('utf8', at, at + length);
     if (text.includes(replacement) && !isUtf8(this.#bytes.subarray(at, at + length))) {
       throw new MalformedFrame('A text is not UTF-8.');
     }
@@ -245,13 +255,13 @@ export class PayloadReader {
 
   /** Whether the integer that follows is too large for a number. */
   #isBig(minor: number): boolean {
-    return minor === 27 && this.#anyForm && this.remaining >= 8 && this.#bytes.readUInt32BE(this.#at) > 0x1f_ffff;
+    return minor === 27 && this.#anyForm && this.remaining >= 8 && this.#buffer.readUInt32BE(this.#at) > 0x1f_ffff;
   }
 
   #big(depth: number): bigint {
     this.#enter(depth); // It is written with a tag, which is a level.
     this.#at += 8;
-    return this.#bytes.readBigUInt64BE(this.#at - 8);
+    return this.#buffer.readBigUInt64BE(this.#at - 8);
   }
 
   /** Joins the pieces of a byte string or text of indefinite length. Each counts as an item. */
@@ -273,7 +283,7 @@ export class PayloadReader {
     }
     const joined = Buffer.allocUnsafe(total);
     for (let index = 0, at = 0; index < bounds.length; index += 2) {
-      at += this.#bytes.copy(joined, at, bounds[index], bounds[index + 1]);
+      at += this.#buffer.copy(joined, at, bounds[index], bounds[index + 1]);
     }
     if (major === 3 && !isUtf8(joined)) throw new MalformedFrame('A text is not UTF-8.');
     return joined;
@@ -286,23 +296,18 @@ export class PayloadReader {
     const at = this.#at;
     this.#at = at + length;
     // Copy the bytes, so that the field does not retain the whole frame or change when the buffer is reused.
-    return new Uint8Array(this.#bytes.subarray(at, at + length));
+    const copy = new Uint8Array(length);
+    copyBytes(this.#bytes, at, at + length, copy, 0);
+    return copy;
   }
 
   #string(minor: number): string {
     if (minor === indefinite && this.#anyForm) return this.#joined(3).toString('utf8');
     const length = this.#argument(minor);
     this.#need(length);
-    if (length > 24) return this.#utf8(length);
-    const bytes = this.#bytes;
-    const at = this.#at;
-    let text = '';
-    for (let index = at; index < at + length; index++) {
-      const byte = bytes[index] as number;
-      if (byte > 0x7f) return this.#utf8(length);
-      text += String.fromCharCode(byte);
-    }
-    this.#at = at + length;
+    const text = length <= shortText ? asciiText(this.#bytes, this.#at, length) : undefined;
+    if (text === undefined) return this.#utf8(length);
+    this.#at += length;
     return text;
   }
 
@@ -380,7 +385,7 @@ export class PayloadReader {
     const length = this.#argument(initial & 31);
     this.#need(length);
     this.#at += length;
-    const text = this.#bytes.toString('utf16le', this.#at - length, this.#at);
+    const text = this.#buffer.toString('utf16le', this.#at - length, this.#at);
     if (initial >> 5 === 2 && length % 2 === 0 && !text.isWellFormed()) return text;
     throw new MalformedFrame('A tagged text is not UTF-16 with half a surrogate pair.');
   }
@@ -455,11 +460,11 @@ export class PayloadReader {
       case 26:
         this.#need(4);
         this.#at += 4;
-        return this.#bytes.readFloatBE(this.#at - 4);
+        return this.#buffer.readFloatBE(this.#at - 4);
       case 27:
         this.#need(8);
         this.#at += 8;
-        return this.#bytes.readDoubleBE(this.#at - 8);
+        return this.#buffer.readDoubleBE(this.#at - 8);
       default:
         throw new MalformedFrame('An unknown simple value.');
     }

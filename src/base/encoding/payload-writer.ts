@@ -7,7 +7,8 @@
  */
 import { QuorateError } from '../errors.ts';
 import { maxDepth } from '../value.ts';
-import { halfOf, sortKeys } from './canonical-forms.ts';
+import { halfOf, sortedKeys } from './canonical-forms.ts';
+import { copyBytes } from './copy-bytes.ts';
 import { EncodedError, extendedMark, type Lower, rebateFor, tags, weightOfError } from './extensions.ts';
 import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
@@ -15,7 +16,7 @@ import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from '
 /** A buffer that grew beyond this size for one large message is released afterwards. */
 const keptBytes = 256 * 1024;
 /** Up to this length, a loop over the characters is faster than a call into the runtime. */
-const shortString = 40;
+const shortString = 64;
 
 const halfPair = 'a text with half a surrogate pair';
 const wellFormed = 'Repair it with toWellFormed()';
@@ -74,9 +75,14 @@ export class PayloadWriter {
   finish(isLongLived = this.#sorted): Uint8Array {
     // A long-lived frame gets its own memory instead of a slice that retains a pool.
     const frame = isLongLived ? new Uint8Array(this.#at) : Buffer.allocUnsafe(this.#at);
-    frame.set(this.#bytes.subarray(0, this.#at));
-    if (this.#bytes.length > keptBytes) this.#bytes = Buffer.allocUnsafeSlow(16 * 1024);
+    this.copyTo(frame, 0);
     return frame;
+  }
+
+  /** Like `finish`, but copies the frame into `target`. */
+  copyTo(target: Uint8Array, at: number): void {
+    copyBytes(this.#bytes, 0, this.#at, target, at);
+    if (this.#bytes.length > keptBytes) this.#bytes = Buffer.allocUnsafeSlow(16 * 1024);
   }
 
   /** Makes room for up to `bytes`, of which `least` will certainly be written. */
@@ -224,11 +230,10 @@ export class PayloadWriter {
       bytes[this.#at++] = argument;
     } else if (argument < 0x1_0000_0000) {
       bytes[this.#at++] = major | 26;
-      this.#at = bytes.writeUInt32BE(argument, this.#at);
+      this.u32(argument);
     } else {
       bytes[this.#at++] = major | 27;
-      this.#at = bytes.writeUInt32BE(Math.floor(argument / 0x1_0000_0000), this.#at);
-      this.#at = bytes.writeUInt32BE(argument >>> 0, this.#at);
+      this.u64(argument);
     }
   }
 
@@ -337,8 +342,7 @@ export class PayloadWriter {
   }
 
   #record(value: Record<string, unknown>, depth: number): void {
-    const keys = Object.keys(value);
-    if (this.#sorted) sortKeys(keys);
+    const keys = this.#sorted ? sortedKeys(value) : Object.keys(value);
     this.#room(9);
     this.#head(0xa0, keys.length);
     let index = 0;

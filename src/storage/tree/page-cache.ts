@@ -4,7 +4,7 @@ import { isLeaf, type Page } from './page.ts';
 
 /** Estimates the memory of a decoded page. */
 function weightOf(page: Page): number {
-  let bytes = 400 + (isLeaf(page) ? page.heap.length : 96 * page.children.length);
+  let bytes = 400 + (isLeaf(page) ? page.bytes.length : 96 * page.children.length);
   for (const key of page.keys) bytes += 48 + key.length;
   return bytes;
 }

@@ -5,102 +5,58 @@
 import {
   type Branch,
   type Child,
+  entrySize,
   hashBytes,
   isLeaf,
-  keyBytes,
   type Leaf,
   maxKeys,
-  moveValues,
+  measured,
   newBranch,
   newLeaf,
-  numberBytes,
   type Page,
+  type RowValue,
   sharedLength,
-  valueBytesAt,
-  writeNumber,
+  valueAt,
+  valueLengthAt,
 } from './page.ts';
 
 export const defaultPageBytes = 8000;
-
-/** Returns what `key` adds to the encoded keys between two others. */
-function addedBytes(before: string, key: string, after: string | undefined): number {
-  return keyBytes(before, key) + (after === undefined ? 0 : keyBytes(key, after) - keyBytes(before, after));
-}
-
-const keyBefore = (page: Page, index: number): string => (index > 0 ? (page.keys[index - 1] as string) : '');
 
 function insertAt<T>(items: T[], index: number, item: T): void {
   if (index === items.length) items.push(item);
   else items.splice(index, 0, item);
 }
 
-function insertKey(page: Page, index: number, key: string): void {
-  page.size += addedBytes(keyBefore(page, index), key, page.keys[index]);
-  insertAt(page.keys, index, key);
+export function insertRow(leaf: Leaf, index: number, key: string, value: RowValue): void {
+  insertAt(leaf.keys, index, key);
+  insertAt(leaf.values, index, value);
+  leaf.size += key.length + value.length;
 }
 
-function removeKey(page: Page, index: number): string {
-  const key = page.keys.splice(index, 1)[0] as string;
-  page.size -= addedBytes(keyBefore(page, index), key, page.keys[index]);
-  return key;
-}
-
-/** Moves the values to a new heap, which leaves the replaced ones behind. */
-function repack(leaf: Leaf, room: number): void {
-  let bytes = room;
-  for (let i = 0; i < leaf.offsets.length; i++) bytes += valueBytesAt(leaf, i);
-  moveValues(leaf, new Uint8Array(bytes), 0);
-}
-
-/** Copies the value to the heap, and returns its offset. */
-function append(leaf: Leaf, value: Uint8Array): number {
-  const bytes = numberBytes(value.length) + value.length;
-  if (leaf.used + bytes > leaf.heap.length) repack(leaf, bytes + Math.min(Math.max(leaf.size, 512), 16 * bytes, 8192));
-  const offset = leaf.used;
-  leaf.heap.set(value, writeNumber(leaf.heap, offset, value.length));
-  leaf.used += bytes;
-  leaf.size += bytes;
-  return offset;
-}
-
-export function insertRow(leaf: Leaf, index: number, key: string, value: Uint8Array): void {
-  insertAt(leaf.offsets, index, append(leaf, value));
-  insertKey(leaf, index, key);
-}
-
-export function replaceValue(leaf: Leaf, index: number, value: Uint8Array): void {
-  leaf.size -= valueBytesAt(leaf, index);
-  leaf.offsets[index] = append(leaf, value);
+export function replaceValue(leaf: Leaf, index: number, value: RowValue): void {
+  leaf.size += value.length - valueLengthAt(leaf, index);
+  leaf.values[index] = value;
 }
 
 export function removeRow(leaf: Leaf, index: number): void {
-  leaf.size -= valueBytesAt(leaf, index);
-  leaf.offsets.splice(index, 1);
-  removeKey(leaf, index);
-  // The heap may still hold a much larger value.
-  if (leaf.heap.length > 16_384 + 2 * leaf.size) repack(leaf, 0);
+  leaf.size -= entrySize(leaf, index);
+  leaf.keys.splice(index, 1);
+  leaf.values.splice(index, 1);
 }
 
 /** Adds `child` behind the child at `index`. */
 export function insertChild(branch: Branch, index: number, separator: string, child: Child): void {
-  insertKey(branch, index, separator);
+  insertAt(branch.keys, index, separator);
   insertAt(branch.children, index + 1, child);
-  branch.size += hashBytes;
+  branch.size += separator.length + hashBytes;
 }
 
 /** Gives the child's range to the one before it, or else to the next. Returns the key that separated them. */
 export function removeChild(branch: Branch, index: number): string {
+  const separator = branch.keys.splice(Math.max(index - 1, 0), 1)[0] as string;
   branch.children.splice(index, 1);
-  branch.size -= hashBytes;
-  return removeKey(branch, Math.max(index - 1, 0));
-}
-
-const entryBytes = (page: Page, index: number): number =>
-  keyBytes(keyBefore(page, index), page.keys[index] as string) + (isLeaf(page) ? valueBytesAt(page, index) : hashBytes);
-
-function measure(page: Page): void {
-  page.size = isLeaf(page) ? 0 : hashBytes;
-  for (let i = 0; i < page.keys.length; i++) page.size += entryBytes(page, i);
+  branch.size -= separator.length + hashBytes;
+  return separator;
 }
 
 /** Each half of a split keeps a key, and a branch gives one more to its parent. So some pages stay too large. */
@@ -125,7 +81,7 @@ function splitPoint(page: Page, added: number): number {
     if (sharedLength(key, keys[added + 1] as string) < sharedLength(keys[0] as string, key)) return added + 1;
   }
   let count = 0;
-  for (let bytes = 0; count < keys.length && bytes < page.size / 2; count++) bytes += entryBytes(page, count);
+  for (let bytes = 0; count < keys.length && bytes < page.size / 2; count++) bytes += entrySize(page, count);
   return count;
 }
 
@@ -138,15 +94,12 @@ export function split(page: Page, added: number): [separator: string, right: Pag
   if (isLeaf(page)) {
     const first = keys[0] as string;
     separator = first.slice(0, sharedLength(page.keys[count - 1] as string, first) + 1);
-    right = newLeaf(keys, page.offsets.splice(count), page.heap, 0);
-    repack(page, 0);
-    repack(right, 0);
+    right = newLeaf(keys, page.values.splice(count), page.bytes);
   } else {
     separator = keys.shift() as string;
-    right = newBranch(page.level, keys, page.children.splice(count + 1), 0);
+    right = newBranch(page.level, keys, page.children.splice(count + 1));
   }
-  measure(page);
-  measure(right);
+  measured(page);
   right.touched = page.touched;
   return [separator, right];
 }
@@ -154,15 +107,11 @@ export function split(page: Page, added: number): [separator: string, right: Pag
 /** Moves all of `right` to the end of its neighbour. */
 export function merge(left: Page, separator: string, right: Page): void {
   if (isLeaf(left)) {
-    const other = right as Leaf;
-    repack(left, other.size);
-    moveValues(other, left.heap, left.used);
-    left.used = other.used;
-    left.offsets.push(...other.offsets);
+    for (let i = 0; i < right.keys.length; i++) left.values.push(valueAt(right as Leaf, i));
   } else {
     left.keys.push(separator);
     left.children.push(...(right as Branch).children);
   }
   left.keys.push(...right.keys);
-  measure(left);
+  measured(left);
 }

@@ -8,25 +8,34 @@
  *
  * All numbers are shortest LEB128. Keys are UTF-16 code units, not UTF-8, so that every string survives unchanged.
  */
+import { copyBytes } from '../../base/encoding/copy-bytes.ts';
 import type { Hash } from '../chunk-store.ts';
 
 interface Common {
   /** Ascending. In a branch, `keys[i]` is greater than all keys of `children[i]`, and at most those of the next. */
   keys: string[];
-  /** The encoded size of keys, values and children. */
+  /** The lengths of its keys, values and children. It ignores what keys share, so a change costs one addition. */
   size: number;
   /** When it last changed, in the tree's count of changes. Not encoded. */
   touched: number;
 }
 
-/** Values lie in one buffer, so a row costs no object. It is only appended to, so views of it stay valid. */
+/** A value that is encoded only when its page is written. Many are replaced or deleted before that. */
+export interface DeferredValue {
+  /** The length of its encoding. */
+  readonly length: number;
+  writeTo(target: Uint8Array, at: number): void;
+}
+
+export type RowValue = Uint8Array | DeferredValue;
+
 export interface Leaf extends Common {
   readonly level: 0;
   readonly children: undefined;
-  heap: Uint8Array;
-  used: number;
-  /** Where in `heap` each value begins, with its length. */
-  offsets: number[];
+  /** The page as it was last read or written. It never changes, so views of it stay valid. */
+  bytes: Uint8Array;
+  /** A number says where in `bytes` the value begins, with its length. So a stored row costs no object. */
+  values: (RowValue | number)[];
 }
 
 export interface Branch extends Common {
@@ -47,17 +56,28 @@ export const maxKeys = 128;
 
 export const isLeaf = (page: Page): page is Leaf => page.children === undefined;
 
-export function newLeaf(keys: string[], offsets: number[], heap: Uint8Array, size: number): Leaf {
-  return { level: 0, keys, size, touched: 0, children: undefined, heap, used: heap.length, offsets };
+export function newLeaf(keys: string[], values: Leaf['values'], bytes: Uint8Array): Leaf {
+  return measured({ level: 0, keys, size: 0, touched: 0, children: undefined, bytes, values });
 }
 
-export function newBranch(level: number, keys: string[], children: Child[], size: number): Branch {
-  return { level, keys, size, touched: 0, children };
+export function newBranch(level: number, keys: string[], children: Child[]): Branch {
+  return measured({ level, keys, size: 0, touched: 0, children });
 }
 
-export const numberBytes = (n: number): number => (n < 0x80 ? 1 : n < 0x4000 ? 2 : n < 0x20_0000 ? 3 : 4);
+export const entrySize = (page: Page, index: number): number =>
+  (page.keys[index] as string).length + (isLeaf(page) ? valueLengthAt(page, index) : hashBytes);
 
-export function writeNumber(bytes: Uint8Array, offset: number, n: number): number {
+/** Sets the size of a page. */
+export function measured<P extends Page>(page: P): P {
+  let size = isLeaf(page) ? 0 : hashBytes;
+  for (let i = 0; i < page.keys.length; i++) size += entrySize(page, i);
+  page.size = size;
+  return page;
+}
+
+const numberBytes = (n: number): number => (n < 0x80 ? 1 : n < 0x4000 ? 2 : n < 0x20_0000 ? 3 : 4);
+
+function writeNumber(bytes: Uint8Array, offset: number, n: number): number {
   let at = offset;
   let rest = n;
   for (; rest >= 0x80; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
@@ -82,68 +102,70 @@ export function sharedLength(a: string, b: string): number {
   return length;
 }
 
-/** Returns the encoded size of `key` behind `before`. */
-export function keyBytes(before: string, key: string): number {
-  const shared = sharedLength(before, key);
-  let bytes = numberBytes(shared) + numberBytes(key.length - shared);
-  for (let i = shared; i < key.length; i++) bytes += numberBytes(key.charCodeAt(i));
-  return bytes;
+export function valueLengthAt(leaf: Leaf, index: number): number {
+  const value = leaf.values[index] as RowValue | number;
+  return typeof value === 'number' ? numberAt(leaf.bytes, value) : value.length;
 }
 
-/** Returns the encoded size of a value, with its length. */
-export function valueBytesAt(leaf: Leaf, index: number): number {
-  const length = numberAt(leaf.heap, leaf.offsets[index] as number);
-  return numberBytes(length) + length;
+export function valueAt(leaf: Leaf, index: number): RowValue {
+  const value = leaf.values[index] as RowValue | number;
+  if (typeof value !== 'number') return value;
+  const length = numberAt(leaf.bytes, value);
+  const start = value + numberBytes(length);
+  return leaf.bytes.subarray(start, start + length);
 }
 
-export function valueAt(leaf: Leaf, index: number): Uint8Array {
-  const offset = leaf.offsets[index] as number;
-  const length = numberAt(leaf.heap, offset);
-  const start = offset + numberBytes(length);
-  return leaf.heap.subarray(start, start + length);
-}
-
-/** Copies the values to `target` from `start`, and makes it the leaf's heap. Neighbours are copied in one piece. */
-export function moveValues(leaf: Leaf, target: Uint8Array, start: number): void {
-  const { heap, offsets } = leaf;
+/** Writes the values from `start`, and points the leaf at them. Stored neighbours are copied in one piece. */
+function writeValues(leaf: Leaf, target: Uint8Array, start: number): void {
+  const { bytes, values } = leaf;
   let at = start;
-  let from = 0;
-  let to = 0;
-  for (let i = 0; i < offsets.length; i++) {
-    const offset = offsets[i] as number;
-    if (offset !== to) {
-      copy(heap, from, to, target, at - (to - from));
-      from = offset;
+  for (let i = 0; i < values.length; ) {
+    const value = values[i] as RowValue | number;
+    if (typeof value === 'number') {
+      let end = value;
+      for (; values[i] === end; i++) {
+        const length = numberAt(bytes, end);
+        values[i] = at + end - value;
+        end += numberBytes(length) + length;
+      }
+      copyBytes(bytes, value, end, target, at);
+      at += end - value;
+    } else {
+      values[i++] = at;
+      at = writeNumber(target, at, value.length);
+      if (value instanceof Uint8Array) target.set(value, at);
+      else value.writeTo(target, at);
+      at += value.length;
     }
-    const bytes = valueBytesAt(leaf, i);
-    to = offset + bytes;
-    offsets[i] = at;
-    at += bytes;
   }
-  copy(heap, from, to, target, at - (to - from));
-  leaf.heap = target;
-  leaf.used = at;
+  leaf.bytes = target;
 }
 
-function copy(source: Uint8Array, from: number, to: number, target: Uint8Array, at: number): void {
-  // A view costs more than a short loop.
-  if (to - from > 48) target.set(source.subarray(from, to), at);
-  else for (let i = from; i < to; i++) target[at + i - from] = source[i] as number;
-}
+/** Holds the level, count and keys of most pages, until their length is known. */
+const scratch = new Uint8Array(64 * 1024);
 
 /** The children of a branch must all be hashes. A leaf's values live in the result afterwards. */
 export function encodePage(page: Page): Uint8Array {
-  const bytes = new Uint8Array(1 + numberBytes(page.keys.length) + page.size);
-  bytes[0] = page.level;
-  let at = writeNumber(bytes, 1, page.keys.length);
+  const { keys } = page;
+  const most = 3 + 4 * keys.length + 3 * page.size;
+  const head = most <= scratch.length ? scratch : new Uint8Array(most);
+  head[0] = page.level;
+  let at = writeNumber(head, 1, keys.length);
+  let rest = isLeaf(page) ? 0 : hashBytes * page.children.length;
   let before = '';
-  for (const key of page.keys) {
+  for (let index = 0; index < keys.length; index++) {
+    const key = keys[index] as string;
     const shared = sharedLength(before, key);
-    at = writeNumber(bytes, writeNumber(bytes, at, shared), key.length - shared);
-    for (let i = shared; i < key.length; i++) at = writeNumber(bytes, at, key.charCodeAt(i));
+    at = writeNumber(head, writeNumber(head, at, shared), key.length - shared);
+    for (let i = shared; i < key.length; i++) at = writeNumber(head, at, key.charCodeAt(i));
     before = key;
+    if (!isLeaf(page)) continue;
+    const length = valueLengthAt(page, index);
+    rest += numberBytes(length) + length;
   }
-  if (isLeaf(page)) moveValues(page, bytes, at);
+  const bytes = new Uint8Array(at + rest);
+  copyBytes(head, 0, at, bytes, 0);
+  if (isLeaf(page)) writeValues(page, bytes, at);
   else bytes.set(Buffer.from(page.children.join(''), 'hex'), at);
   return bytes;
 }
@@ -188,12 +210,11 @@ function readKeys(reader: Reader, count: number): string[] {
   return keys;
 }
 
-/** Returns undefined unless `encodePage` gives exactly these bytes for some page. A leaf keeps them as its heap. */
+/** Returns undefined unless `encodePage` gives exactly these bytes for some page. A leaf keeps them. */
 export function decodePage(bytes: Uint8Array): Page | undefined {
   const reader = new Reader(bytes);
   const level = reader.number(maxLevel);
   const count = reader.number(maxKeys);
-  const size = bytes.length - reader.at;
   const keys = readKeys(reader, count);
   if (reader.failed || count === 0) return undefined;
   if (level > 0) {
@@ -202,7 +223,7 @@ export function decodePage(bytes: Uint8Array): Page | undefined {
     const children: Child[] = [];
     for (let at = reader.at; at < bytes.length; at += hashBytes)
       children.push(view.toString('hex', at, at + hashBytes));
-    return newBranch(level, keys, children, size);
+    return newBranch(level, keys, children);
   }
   const offsets: number[] = [];
   while (offsets.length < count) {
@@ -212,7 +233,7 @@ export function decodePage(bytes: Uint8Array): Page | undefined {
   }
   if (reader.failed || reader.at !== bytes.length) return undefined;
   // A plain view, because the views of a Buffer are slower to make.
-  return newLeaf(keys, offsets, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), size);
+  return newLeaf(keys, offsets, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
 }
 
 /** Returns how many keys are less than `key`. */

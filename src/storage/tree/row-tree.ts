@@ -13,13 +13,13 @@ import {
   childIndex,
   countBelow,
   encodePage,
-  hashBytes,
   isLeaf,
   type Leaf,
   maxKeyLength,
   newBranch,
   newLeaf,
   type Page,
+  type RowValue,
   valueAt,
 } from './page.ts';
 import { PageCache } from './page-cache.ts';
@@ -38,7 +38,7 @@ import {
 } from './page-edits.ts';
 import { readPage } from './stored-pages.ts';
 
-type Row = [key: string, value: Uint8Array];
+type Row = [key: string, value: RowValue];
 
 export interface RowTreeOptions {
   /** The memory for decoded pages that have not changed. */
@@ -63,7 +63,7 @@ export interface TreeObserver {
 /** What writing a page costs besides its bytes, as bytes. */
 const pageOverhead = 2048;
 
-/** Values are copied in. Those that come out must not be modified, and stay valid. */
+/** Values are not copied: neither those that go in nor those that come out may be modified. They stay valid. */
 export class RowTree {
   readonly store: ChunkStore;
   /** Set by the collector. */
@@ -91,7 +91,7 @@ export class RowTree {
     return this.#root;
   }
 
-  get(key: string): Uint8Array | undefined {
+  get(key: string): RowValue | undefined {
     if (this.#root === undefined) return undefined;
     let page = this.#read(this.#root);
     while (!isLeaf(page)) page = this.#read(page.children[childIndex(page, key)] as Child);
@@ -130,15 +130,15 @@ export class RowTree {
   }
 
   /** Returns the previous value. */
-  put(key: string, value: Uint8Array): Uint8Array | undefined {
+  put(key: string, value: RowValue): RowValue | undefined {
     if (key.length > maxKeyLength)
       throw new RangeError(`A row's key has ${key.length} characters, over ${maxKeyLength}.`);
-    this.#root ??= newLeaf([], [], new Uint8Array(0), 0);
+    this.#root ??= newLeaf([], [], new Uint8Array(0));
     const leaf = this.#find(this.#root, key);
     const index = countBelow(leaf.keys, key);
     const previous = leaf.keys[index] === key ? valueAt(leaf, index) : undefined;
     this.#changePath(leaf);
-    this.#changedBytes += value.length;
+    this.#changedBytes += key.length + value.length;
     if (previous === undefined) insertRow(leaf, index, key, value);
     else replaceValue(leaf, index, value);
     if (previous !== undefined && value.length < previous.length) this.#rebalance(leaf, -1, true);
@@ -147,7 +147,7 @@ export class RowTree {
   }
 
   /** Returns the previous value. */
-  delete(key: string): Uint8Array | undefined {
+  delete(key: string): RowValue | undefined {
     if (this.#root === undefined) return undefined;
     const leaf = this.#find(this.#root, key);
     const index = countBelow(leaf.keys, key);
@@ -257,7 +257,7 @@ export class RowTree {
     }
     if (page.keys.length === 0) this.#root = page.children?.[0];
     for (; mustSplit(page, this.#pageBytes); added = -1) {
-      const root = newBranch(page.level + 1, [], [page], hashBytes);
+      const root = newBranch(page.level + 1, [], [page]);
       this.#root = this.#change(root, root);
       this.#split(root, 0, added);
       page = root;

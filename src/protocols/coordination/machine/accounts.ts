@@ -69,6 +69,7 @@ export class Accounts {
 
   /** Writes the charges, and closes the accounts that have become empty. */
   settle(): void {
+    if (this.#charges.size === 0) return;
     for (const [account, bytes] of this.#charges) this.#settle(account, bytes);
     this.#charges.clear();
   }
@@ -88,12 +89,18 @@ export class Accounts {
 
   #settle(account: number, charged: number): void {
     const totals = this.#totals;
-    const [, node, reducer, name, before, written] =
-      totals.recent.findLast(([one]) => one === account) ?? this.#read(account);
+    const index = totals.recent.findLastIndex((one) => one[0] === account);
+    const {
+      1: node,
+      2: reducer,
+      3: name,
+      4: before,
+      5: written,
+    } = index < 0 ? this.#read(account) : (totals.recent[index] as Balance);
     const bytes = before + charged;
     const isDue = written === 0 || bytes === 0 || Math.abs(bytes - written) > maxLagBytes;
     if (isDue) this.#write([account, node, reducer, name, bytes, written]);
-    const recent = totals.recent.filter(([one]) => one !== account);
+    const recent = totals.recent.filter((_, at) => at !== index);
     if (bytes > 0) recent.push([account, node, reducer, name, bytes, isDue ? bytes : written]);
     if (recent.length > maxRecent) this.#write(recent.shift() as Balance);
     totals.recent = recent;

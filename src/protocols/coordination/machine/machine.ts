@@ -24,7 +24,7 @@ import { RowMachine } from './row-machine.ts';
 import type { AnyRowReducer } from './row-reducer.ts';
 import { noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
-import { node, whole } from './shapes.ts';
+import { node, schemaFor, whole } from './shapes.ts';
 import { memoryFormat, readSnapshot, rowsFormat } from './snapshot.ts';
 import type { MachineValues } from './value-counts.ts';
 
@@ -234,8 +234,11 @@ export class CoordinationMachine implements Application {
   }
 }
 
-function valid(schema: v.GenericSchema<unknown, { kind: string }>, { value }: Parsed): { kind: string } | undefined {
-  const checked = v.safeParse(schema, value, { abortEarly: true });
+function valid(
+  schema: v.GenericSchema<unknown, { kind: string }>,
+  { kind, value }: Parsed,
+): { kind: string } | undefined {
+  const checked = v.safeParse(schemaFor(schema, kind), value, { abortEarly: true });
   return checked.success ? checked.output : undefined;
 }
 
@@ -246,8 +249,6 @@ export const orderedRead = (query: Uint8Array): Uint8Array => encodePayload({ ki
 const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole() });
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
 
-const kindSchema = v.looseObject({ kind: v.string() });
-
 interface Parsed {
   readonly kind: string;
   readonly reducer: string;
@@ -256,10 +257,11 @@ interface Parsed {
 
 function parse(bytes: Uint8Array): Parsed | undefined {
   const decoded = bytes.length <= maxCommandBytes ? decodePayload(bytes) : undefined;
-  if (!decoded?.ok || !v.is(kindSchema, decoded.value)) return undefined;
-  const { kind } = decoded.value;
-  const [reducer = kind] = kind.split('.', 1);
-  return { kind, reducer, value: decoded.value };
+  const value = decoded?.ok ? decoded.value : undefined;
+  const kind = (value as { kind?: unknown } | null | undefined)?.kind;
+  if (typeof kind !== 'string') return undefined;
+  const dot = kind.indexOf('.');
+  return { kind, reducer: dot < 0 ? kind : kind.slice(0, dot), value };
 }
 
 /** Gives no details: a library's messages differ between its versions, and all replicas must answer identically. */

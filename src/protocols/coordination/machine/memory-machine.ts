@@ -122,8 +122,13 @@ export class MemoryMachine {
   }
 
   #context(reducer: AnyReducer, isFull: boolean): Context {
+    const { time, validators, emit, nextToken, worked } = this.#sequencer.context();
     return {
-      ...this.#sequencer.context(),
+      time,
+      validators,
+      emit,
+      nextToken,
+      worked,
       maxBytes: this.#maxBytesOf(reducer),
       isFull,
       grew: (bytes) => this.#grew(reducer, bytes),

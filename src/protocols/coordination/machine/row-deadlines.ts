@@ -14,8 +14,10 @@ const kinds: readonly Kind[] = ['timer', 'retention', 'spare'];
 
 export class RowDeadlines {
   readonly #rows: RowReader;
-  /** The time of the first deadline of each kind, or Infinity. A cache: every command asks. */
+  /** The time of the first deadline of each kind, or Infinity. A cache: every batch asks. */
   #first: Partial<Record<Kind, number | undefined>> = {};
+  /** No deadline is earlier. Deleting one does not move it, so most commands need not look for the first. */
+  #notBefore = Number.NEGATIVE_INFINITY;
 
   constructor(rows: RowReader) {
     this.#rows = rows;
@@ -23,6 +25,7 @@ export class RowDeadlines {
 
   add(rows: Rows, reducer: string, { at, key, kind }: RowDeadline, payer: Payer): void {
     rows.put(tables[kind], [Math.ceil(at), reducer, key], true, payer);
+    this.#notBefore = Math.min(this.#notBefore, Math.ceil(at));
     const first = this.#first[kind];
     if (first !== undefined) this.#first[kind] = Math.min(first, Math.ceil(at));
   }
@@ -35,6 +38,7 @@ export class RowDeadlines {
   /** Call it when the rows have changed in another way. */
   reread(): void {
     this.#first = {};
+    this.#notBefore = Number.NEGATIVE_INFINITY;
   }
 
   /** Returns the time of the first deadline of a kind or of all kinds, or Infinity. */
@@ -46,6 +50,8 @@ export class RowDeadlines {
 
   /** Returns the deadline to handle next. If space `isShort`, every spare one is due. */
   due(time: number, isShort: boolean): readonly [reducer: string, RowDeadline] | undefined {
+    if (!isShort && time >= this.#notBefore) this.#notBefore = this.next();
+    if (!isShort && time < this.#notBefore) return undefined;
     const isSpareDue = isShort && Number.isFinite(this.next('spare'));
     const kind = kinds.find((one) => this.next(one) <= time) ?? (isSpareDue ? 'spare' : undefined);
     const first = kind && this.#rows.first(tables[kind], []);

@@ -11,6 +11,7 @@ import { RowDeadlines } from './row-deadlines.ts';
 import type { AnyRowReducer, RowCommandContext, RowContext } from './row-reducer.ts';
 import { RowStore } from './row-store.ts';
 import type { Sequencer } from './sequencer.ts';
+import { schemaFor } from './shapes.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
 import { ValuesReducer } from './values-reducer.ts';
 
@@ -67,7 +68,7 @@ export class RowMachine {
     if (this.#budget.seq !== seq) this.#budget = { seq, writes: writesPerBatch };
     const { store } = this;
     const { time } = this.#sequencer;
-    while (this.#budget.writes > 0 && this.nextDeadline() <= time) {
+    while (this.#budget.writes > 0) {
       const due = this.#deadlines.due(time, this.#isShort);
       if (due === undefined) return;
       const [name, deadline] = due;
@@ -89,7 +90,7 @@ export class RowMachine {
     const used = store.totals.bytes;
     let isRefused = false;
     const answer = this.#attempt(name, (reducer, context) => {
-      const answer = reducer.apply(command, { ...context, client, forward: this.#forward });
+      const answer = reducer.apply(command, this.#withClient(context, client));
       if (!answer.ok) return answer;
       for (const value of store.values.newlyUsed())
         this.#values.release(client, value, this.#entry(this.#values.name)[1]);
@@ -99,8 +100,9 @@ export class RowMachine {
         bytesOfNode(store.reader, store.totals, client),
       );
       isRefused = store.totals.bytes > limit;
+      if (!isRefused) return answer;
       const [wanted, { quota }] = [store.totals.bytes - used, store.totals];
-      return isRefused ? refused('LIMIT_EXCEEDED', { what: 'storage', limit, used, wanted, quota }) : answer;
+      return refused('LIMIT_EXCEEDED', { what: 'storage', limit, used, wanted, quota });
     });
     if (isRefused) this.#noteRefusal();
     this.#budget.writes += store.writes - before;
@@ -110,8 +112,16 @@ export class RowMachine {
 
   readonly #forward: RowCommandContext['forward'] = (command, client) => {
     const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')));
-    return reducer.apply(v.parse(reducer.commands, command), { ...context, client, forward: this.#forward });
+    return reducer.apply(
+      v.parse(schemaFor(reducer.commands, command.kind), command),
+      this.#withClient(context, client),
+    );
   };
+
+  #withClient(context: RowContext, client: NodeId): RowCommandContext {
+    const { time, validators, worked, nextToken, emit, rows, schedule, unschedule } = context;
+    return { time, validators, worked, nextToken, emit, rows, schedule, unschedule, client, forward: this.#forward };
+  }
 
   lose(node: NodeId, epoch: number): void {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));

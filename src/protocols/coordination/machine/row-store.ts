@@ -1,9 +1,11 @@
 /** The rows of all reducers, changed one transaction at a time. It is the only place that counts their bytes. */
+import type { RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { Accounts, type Totals } from './accounts.ts';
 import { encodeKey } from './keys.ts';
+import { encodedRow, heldRow, markIn, valueIn } from './row-values.ts';
 import type { Key, Payer, RowReader, Rows, Table } from './rows.ts';
-import { markIn, rowOf, Tables, valueIn } from './tables.ts';
+import { Tables } from './tables.ts';
 import { referencesIn, ValueCounts } from './value-counts.ts';
 
 /** The reducer whose rows make a large value exist. */
@@ -28,8 +30,6 @@ export class RowStore {
   readonly #tables: Tables;
   readonly #accounts: Accounts;
   #committed: Totals;
-  /** The row of an index entry, which is the same for all entries of one account. */
-  #entry = { account: 0, row: rowOf(0, true) };
 
   constructor(tree: RowTree, quota: number) {
     this.totals = noTotals(quota);
@@ -91,23 +91,25 @@ export class RowStore {
   #put(reducer: string, table: Table<Key, unknown>, key: Key, value: unknown, payer: Payer): void {
     const text = encodeKey(table.name, key);
     const account = this.#accounts.of(reducer, payer);
-    if (value === true && this.#entry.account !== account) this.#entry = { account, row: rowOf(2 * account, true) };
-    const references = referencesIn(value);
-    const row = value === true ? this.#entry.row : rowOf(2 * account + Math.sign(references.length), value);
-    const role = reducer === reservingReducer ? 'reserver' : 'user';
-    for (const reference of references) this.values.add(reference, account, role);
-    this.#accounts.charge(account, sizeOf(text, row));
-    this.#replace(text, row);
+    this.#replace(text, heldRow(2 * account, value) ?? this.#encode(reducer, account, value), account);
   }
 
-  #replace(key: string, row: Uint8Array | undefined): boolean {
+  #encode(reducer: string, account: number, value: unknown): RowValue {
+    const references = referencesIn(value);
+    const row = encodedRow(2 * account + Math.sign(references.length), value);
+    const role = reducer === reservingReducer ? 'reserver' : 'user';
+    for (const reference of references) this.values.add(reference, account, role);
+    return row;
+  }
+
+  #replace(key: string, row: RowValue | undefined, account = 0): boolean {
+    const keyBytes = Buffer.byteLength(key);
     const before = this.#tables.write(key, row);
+    if (row !== undefined) this.#accounts.charge(account, keyBytes + row.length);
     if (before === undefined) return false;
     const mark = markIn(before);
-    this.#accounts.charge(Math.floor(mark / 2), -sizeOf(key, before));
+    this.#accounts.charge(Math.floor(mark / 2), -(keyBytes + before.length));
     if (mark % 2 === 1) for (const reference of referencesIn(valueIn(before))) this.values.remove(reference);
     return true;
   }
 }
-
-const sizeOf = (key: string, row: Uint8Array): number => Buffer.byteLength(key) + row.length;

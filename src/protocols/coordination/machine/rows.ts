@@ -14,7 +14,10 @@ export interface Table<K extends Key, V> {
   readonly types?: readonly [K, V];
 }
 
-/** Declares a table. `V` must be a `Value`; it is not checked when read. An index has the value `true`. */
+/**
+ * Declares a table. `V` must be a `Value`; it is not checked when read. An index has the value `true`.
+ * Lists of whole numbers, texts, booleans and bytes are cheapest (`row-values.ts`).
+ */
 export const table = <K extends Key, V = true>(name: string): Table<K, V> => ({ name });
 
 /** Whom a row is charged to. */
@@ -33,7 +36,7 @@ export interface RangeOptions<K extends Key> {
 }
 
 export interface RowReader {
-  /** Returns a fresh copy: a change counts only when it is `put`. */
+  /** Returns a fresh copy: a change counts only when it is `put`. Bytes may be shared, and must never be modified. */
   get<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>): V | undefined;
   has<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;
   /** Yields the rows whose keys begin with `prefix`, in order. It reads one at a time, so rows may change meanwhile. */

@@ -82,6 +82,7 @@ export class ValueCounts implements MachineValues {
 
   /** Writes the counts, and charges each value once: to its first user. Returns false if a value is unknown. */
   settle(): boolean {
+    if (this.#changes.size === 0) return true;
     for (const change of this.#changes.values()) if (!this.#settle(change)) return false;
     this.#changes.clear();
     return true;
@@ -89,6 +90,7 @@ export class ValueCounts implements MachineValues {
 
   /** Tells the listeners what was settled. */
   commit(): void {
+    if (this.#news.length === 0) return;
     for (const news of this.#news.splice(0)) for (const listener of this.#listeners) listener(news);
   }
 
