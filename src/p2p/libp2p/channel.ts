@@ -1,10 +1,6 @@
 /**
  * A channel on one libp2p stream. This is the hot path of every call, so it does little work per frame.
- * All frames queued in one tick are sent in one write.
- *
- * The write happens after the tick's microtasks (`process.nextTick` from a microtask), not immediately or with
- * `setImmediate`. So the replies of all handlers woken by one packet are sent together, and none waits for another
- * turn of the event loop.
+ * All frames queued in one tick are passed to the stream together (end-of-tick.ts).
  *
  * Invariants. `onClose` is called exactly once, after all earlier frames. The queue of a caller that ignores
  * backpressure is bounded by `maxQueuedBytes`. When the peer closes its side, this side closes too. A stream that
@@ -18,10 +14,11 @@ import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { DrainWaiters } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
+import { atEndOfTick } from './end-of-tick.ts';
 import type { FrameRoom } from './frame-room.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
-import { readBytes } from './muxed-stream.ts';
+import { readBytes } from './message-streams.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
@@ -116,7 +113,7 @@ export class Libp2pChannel implements Channel {
     this.#writer.add(frame);
     if (!this.#flushScheduled) {
       this.#flushScheduled = true;
-      queueMicrotask(() => process.nextTick(this.flush));
+      atEndOfTick('channel', this.flush);
     }
     return this.#bytesInFlight() < highWaterBytes || this.#abortWhenFlooded();
   }

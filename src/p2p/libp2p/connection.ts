@@ -6,6 +6,7 @@ import type { AbortOptions, Connection, MultiaddrConnection } from '@libp2p/inte
 import { AbstractMultiaddrConnection, type SendResult, tryGetNetConfig } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import { asError } from '../../base/errors.ts';
+import { type Bytes, bytesOf, needsNoQueue } from './message-streams.ts';
 import { multistreamHeader, nonceBytes, type Opening, openingOf } from './opening.ts';
 
 /** Longer writes are passed on in parts, because WebSockets and relays limit the length of a message. */
@@ -46,6 +47,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   readonly #wire: Wire | undefined;
   #drains = 0;
   #cipher: Cipher | undefined;
+  #read: ((bytes: Uint8Array) => void) | undefined;
   #isHonest: (data: Uint8Array) => boolean = () => true;
 
   /** Ends the connection if the peer's opening is not `expected`. Undefined accepts both. */
@@ -58,7 +60,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
     this.#wire = wires.get(below);
     byTimeline.set(this.timeline, this);
     this.addEventListener('close', () => this.#opened.resolve(undefined));
-    below.addEventListener('message', ({ data }) => this.#receive(data.subarray()));
+    below.addEventListener('message', ({ data }) => this.#receive(bytesOf(data)));
     below.addEventListener('drain', () => {
       this.#drains += 1;
       this.safeDispatchEvent('drain');
@@ -112,7 +114,24 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
     this.bytesRead += data.length;
     if (this.first.length < nonceBytes) this.#lookAtOpening(data);
     const plain = this.#cipher?.decrypt(data) ?? data;
-    if (this.#check(plain)) this.onData(plain);
+    if (!this.#check(plain)) return;
+    if (this.#read !== undefined && this.readStatus === 'readable' && this.readBufferLength === 0) this.#read(plain);
+    else this.onData(plain);
+  }
+
+  /** Passes buffered and future data to `read`, instead of dispatching message events. */
+  readDirectly(read: (bytes: Uint8Array) => void): void {
+    this.#read = read;
+    this.dispatchReadBuffer();
+  }
+
+  protected override dispatchReadBuffer(): void {
+    if (this.#read !== undefined && this.readStatus === 'readable' && this.readBufferLength > 0) {
+      const waiting = this.readBuffer.subarray();
+      this.readBuffer.consume(waiting.length);
+      this.#read(waiting);
+    }
+    super.dispatchReadBuffer();
   }
 
   #lookAtOpening(data: Uint8Array): void {
@@ -129,11 +148,20 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
     this.abort(new Error('Only one side of the connection uses a network key.'));
   }
 
+  override send(data: Bytes): boolean {
+    if (!needsNoQueue(this, data.byteLength, maxMessageSize)) return super.send(data);
+    this.writableNeedsDrain = !this.#write(bytesOf(data));
+    return !this.writableNeedsDrain;
+  }
+
   sendData(data: Uint8ArrayList): SendResult {
-    // One piece needs one system call, or one message.
-    const bytes = data.subarray();
+    return { sentBytes: data.byteLength, canSendMore: this.#write(data.subarray()) };
+  }
+
+  /** One piece needs one system call, or one message. */
+  #write(bytes: Uint8Array): boolean {
     this.bytesWritten += bytes.length;
-    return { sentBytes: bytes.length, canSendMore: this.#below.send(this.#cipher?.encrypt(bytes) ?? bytes) };
+    return this.#below.send(this.#cipher?.encrypt(bytes) ?? bytes);
   }
 
   sendClose(options?: AbortOptions): Promise<void> {

@@ -29,18 +29,21 @@ export function encrypterOf(
 }
 
 /**
- * Loads a rarely used encrypter when a connection first needs it, so that most processes never load it.
+ * Loads an encrypter when a connection first needs it, so that a node starts without it.
  * Data that arrives in the meantime is buffered in the connection.
  */
 export function loadedWhenUsed<Components>(
   protocol: string,
   load: () => Promise<Encryption<Components>>,
 ): Encryption<Components> {
-  return (components) =>
-    encrypterOf(protocol, async (way, connection, options) => {
+  return (components) => {
+    let encrypter: ConnectionEncrypter | undefined;
+    return encrypterOf(protocol, async (way, connection, options) => {
       const create = await load();
-      return create(components)[way](connection, options);
+      encrypter ??= create(components);
+      return encrypter[way](connection, options);
     });
+  };
 }
 
 /**

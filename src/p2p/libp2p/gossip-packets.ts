@@ -9,7 +9,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { FrameParser, type FrameViolation, maxHeaderBytes, writeHeader } from './frames.ts';
 import { maxPacketBytes } from './gossip-options.ts';
-import { readBytes } from './muxed-stream.ts';
+import { readBytes } from './message-streams.ts';
 
 /**
  * The rate and burst of packets that one peer may send. A large packet counts once per `usualPacketBytes`.

@@ -4,10 +4,11 @@
  * Invariant. The buffered bytes plus the bytes that the peer may still send never exceed the window.
  * Small chunks are merged, so the buffer uses about as much memory as it holds data.
  */
-import type { Logger, MessageStreamDirection, Stream } from '@libp2p/interface';
+import type { Logger, MessageStreamDirection } from '@libp2p/interface';
 import { AbstractStream, type SendResult } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import type { Allowance } from '../limits/allowance.ts';
+import { type Bytes, needsNoQueue } from './message-streams.ts';
 
 export const frameTypes = { data: 0, window: 1, ping: 2, goAway: 3 } as const;
 export const frameFlags = { open: 1, accept: 2, end: 4, reset: 8 } as const;
@@ -29,16 +30,10 @@ export interface StreamPort {
   readonly heardAt: number;
   /** Marks the peer as admitted. It may now open other streams, at the rate that `openings` allows. */
   letIn(openings: Allowance): void;
-  /** Sends one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
-  write(type: number, flags: number, stream: number, length: number, data?: Uint8ArrayList): boolean;
+  /** Queues one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
+  write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean;
   /** Returns whether one more stream of the connection may have a large window. */
   allowsLargeWindow(): boolean;
-}
-
-/** Passes the bytes of any stream to `read`. A transport may bring streams of its own, as QUIC does. */
-export function readBytes(stream: Stream, read: (bytes: Uint8Array) => void): void {
-  if (stream instanceof MuxedStream) stream.readDirectly(read);
-  else stream.addEventListener('message', ({ data }) => read(data.subarray()));
 }
 
 export class MuxedStream extends AbstractStream {
@@ -133,13 +128,20 @@ export class MuxedStream extends AbstractStream {
 
   // Sending.
 
+  override send(data: Bytes): boolean {
+    const length = data.byteLength;
+    if (!needsNoQueue(this, length, this.#sendWindow)) return super.send(data);
+    this.#sendWindow -= length;
+    this.writableNeedsDrain = !this.#write(frameTypes.data, 0, length, data);
+    return !this.writableNeedsDrain;
+  }
+
   sendData(data: Uint8ArrayList): SendResult {
     this.#blocked = this.#sendWindow < Math.min(leastPartBytes, data.byteLength);
     if (this.#blocked) return { sentBytes: 0, canSendMore: false };
     const sentBytes = Math.min(data.byteLength, this.#sendWindow);
     this.#sendWindow -= sentBytes;
-    const part = sentBytes === data.byteLength ? data : data.sublist(0, sentBytes);
-    return { sentBytes, canSendMore: this.#write(frameTypes.data, 0, sentBytes, part) };
+    return { sentBytes, canSendMore: this.#write(frameTypes.data, 0, sentBytes, data.sublist(0, sentBytes)) };
   }
 
   /** Opens or accepts the stream, unless another frame has done so. */
@@ -160,7 +162,7 @@ export class MuxedStream extends AbstractStream {
   sendPause(): void {}
   sendResume(): void {}
 
-  #write(type: number, flags: number, length: number, data?: Uint8ArrayList): boolean {
+  #write(type: number, flags: number, length: number, data?: Bytes): boolean {
     const greeting = this.#greeting;
     this.#greeting = 0;
     return this.muxer.write(type, flags | greeting, this.number, length, data);

@@ -3,7 +3,8 @@
  * test/p2p/libp2p/stock-yamux.test.ts shows why `@libp2p/yamux` is not used.
  *
  * Intuition. A frame is a 12-byte header, followed by data if it has any. Frames are not reassembled: data is passed
- * to its stream as it arrives, and only a partial header is buffered.
+ * to its stream as it arrives, and only a partial header is buffered. The outgoing frames of all streams are collected,
+ * and written together at the end of the tick.
  *
  * Invariants. A peer that is not admitted (a stranger) may open only a few streams, use only the hello protocol, and
  * send only a little data. After admission, a connection buffers at most `maxStreams` windows in each direction, even
@@ -19,15 +20,19 @@ import {
   type StreamMuxerFactory,
 } from '@libp2p/interface';
 import { AbstractStreamMuxer } from '@libp2p/utils';
-import { Uint8ArrayList } from 'uint8arraylist';
+import { asError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Allowance } from '../limits/allowance.ts';
+import { atEndOfTick } from './end-of-tick.ts';
 import { plainBytes } from './frames.ts';
+import { type Bytes, bytesOf } from './message-streams.ts';
 import { frameFlags, frameTypes, MuxedStream, type StreamPort } from './muxed-stream.ts';
 import { ProtocolChoice } from './protocol-choice.ts';
 
 const protocol = '/yamux/1.0.0';
 const headerBytes = 12;
+/** Collected frames are written at once when they reach this size, so that their streams learn of backpressure. */
+const maxUnsentBytes = 65_536;
 const goAwayCodes = { normal: 0, protocolError: 1, internalError: 2 } as const;
 /** Streams each way. An honest peer has 64 for agents at most (further ones share one), and about twenty others. */
 const maxStreams = 128;
@@ -89,6 +94,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   #target: MuxedStream | undefined;
   #missing = 0;
   #flags = 0;
+  #unsent: Uint8Array[] = [];
+  #unsentBytes = 0;
 
   constructor(connection: MessageStream, settings: MuxerSettings) {
     super(connection, { protocol, name: 'yamux' });
@@ -114,22 +121,21 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
 
   // Reading.
 
-  onData(data: Uint8Array | Uint8ArrayList): void {
+  onData(data: Bytes): void {
     if (this.#openings === undefined) {
       this.#strangerPieces += 1;
       if (this.#strangerPieces > maxStrangerPieces) throw new MuxerViolation('a hello in too many pieces');
     }
-    let bytes = plainBytes(data instanceof Uint8Array ? data : data.subarray());
+    let bytes = plainBytes(bytesOf(data));
     if (this.#head.length > 0) {
       bytes = plainBytes(Buffer.concat([this.#head, bytes]));
       this.#head = new Uint8Array(0);
     }
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     let at = 0;
     while (at < bytes.length && this.#isReading) {
       if (this.#missing > 0) at = this.#onBody(bytes, at);
       else if (at + headerBytes <= bytes.length) {
-        this.#onHeader(view.getUint32(at), view.getUint32(at + 4), view.getUint32(at + 8));
+        this.#onHeader(wordAt(bytes, at), wordAt(bytes, at + 4), wordAt(bytes, at + 8));
         at += headerBytes;
       } else {
         this.#head = bytes.slice(at);
@@ -244,8 +250,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     const number = this.#next;
     this.#next += 2;
     const stream = this.#add(number, 'outbound');
-    // Usually the first data opens the stream before this runs, which saves a packet.
-    queueMicrotask(() => process.nextTick(() => stream.greet()));
+    // Usually the first data opens the stream before this runs, which saves a frame.
+    atEndOfTick('channel', () => stream.greet());
     return stream;
   }
 
@@ -305,23 +311,48 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   #goAway(code: number): void {
     if (this.#hasGoneAway) return;
     this.#hasGoneAway = true;
-    try {
-      this.write(frameTypes.goAway, 0, 0, code);
-    } catch (error) {
-      this.log.error('could not send GoAway - %e', error); // The connection has failed, and is ending anyway.
-    }
+    this.write(frameTypes.goAway, 0, 0, code);
+    this.#flush();
   }
 
   // Writing.
 
-  write(type: number, flags: number, stream: number, length: number, data?: Uint8ArrayList): boolean {
+  write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean {
     if (this.maConn.status !== 'open') return false;
+    if (this.#unsentBytes === 0) atEndOfTick('connection', this.#flush);
     const header = new Uint8Array(headerBytes);
-    const view = new DataView(header.buffer);
-    view.setUint32(0, (type << 16) | flags);
-    view.setUint32(4, stream);
-    view.setUint32(8, length);
-    // In one piece, because TLS would make a record and a system call of each.
-    return this.send(data === undefined ? header : new Uint8ArrayList(header, data).subarray());
+    setWord(header, 0, (type << 16) | flags);
+    setWord(header, 4, stream);
+    setWord(header, 8, length);
+    this.#unsent.push(header);
+    if (data instanceof Uint8Array) this.#unsent.push(data);
+    else for (const piece of data ?? []) this.#unsent.push(piece);
+    this.#unsentBytes += headerBytes + (data?.length ?? 0);
+    if (this.#unsentBytes >= maxUnsentBytes) this.#flush();
+    return !this.maConn.writableNeedsDrain;
   }
+
+  readonly #flush = (): void => {
+    if (this.#unsentBytes === 0) return;
+    // In one piece, because TLS would make a record and a system call of each.
+    const bytes = Buffer.concat(this.#unsent, this.#unsentBytes);
+    this.#unsent = [];
+    this.#unsentBytes = 0;
+    try {
+      if (this.maConn.status === 'open') this.send(bytes);
+    } catch (error) {
+      this.maConn.abort(asError(error));
+    }
+  };
+}
+
+// Not with a DataView: asking a small array for its buffer moves it off the heap.
+function wordAt(bytes: Uint8Array, at: number): number {
+  let word = 0;
+  for (let index = at; index < at + 4; index++) word = word * 256 + (bytes[index] as number);
+  return word;
+}
+
+function setWord(bytes: Uint8Array, at: number, word: number): void {
+  for (let index = 0; index < 4; index++) bytes[at + index] = word >>> (24 - 8 * index);
 }

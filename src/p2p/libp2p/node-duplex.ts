@@ -1,5 +1,6 @@
 import { Duplex } from 'node:stream';
 import type { MessageStream } from '@libp2p/interface';
+import { readBytes } from './message-streams.ts';
 
 /**
  * Returns a stream of Node.js that reads and writes a stream of libp2p. Each of the two ends with the other.
@@ -24,8 +25,8 @@ export function duplexOf(stream: MessageStream): Duplex {
       done(error);
     },
   });
-  stream.addEventListener('message', ({ data }) => {
-    if (!duplex.push(data.subarray()) && stream.status === 'open') stream.pause();
+  readBytes(stream, (bytes) => {
+    if (!duplex.push(bytes) && stream.status === 'open') stream.pause();
   });
   stream.addEventListener('close', ({ error }) => {
     if (error !== undefined) duplex.destroy(error);

@@ -184,10 +184,11 @@ it('goes on negotiating a protocol after the connection was full', async () => {
   const { streams, feed, answers, connection } = underAttack();
   const send = vi.spyOn(connection, 'send').mockReturnValueOnce(false);
   feed(frame(data.type, data.open, 1, 20, choice.subarray(0, 20)));
+  await pollUntil(() => send.mock.calls.length === 1);
   connection.safeDispatchEvent('drain');
   feed(frame(data.type, 0, 1, 6, choice.subarray(20)));
-  expect([streams.length, send.mock.calls.length]).toEqual([1, 2]);
   await pollUntil(() => answers().includes('echo'));
+  expect([streams.length, send.mock.calls.length]).toEqual([1, 2]);
 });
 
 describe('GoAway', () => {
