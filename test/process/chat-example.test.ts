@@ -31,7 +31,8 @@ it.skipIf(chromiumProgram === undefined)('goes on with a chat when the answering
   const ask = async (question: string): Promise<void> => {
     await page.getByLabel('Your question').fill(question);
     await page.getByText('Send').click();
-    await page.locator('.answer[aria-busy=true]', { hasText: 'You ask' }).waitFor();
+    // It may be whole already: while the validator moves to the restarted process, the words pile up.
+    await page.locator('.answer', { hasText: `You ask “${question}”` }).waitFor();
   };
   const conversation = async (): Promise<string[]> => {
     await page.locator('#send:enabled').waitFor();
@@ -48,7 +49,7 @@ it.skipIf(chromiumProgram === undefined)('goes on with a chat when the answering
   await answering.filter({ hasNotText: command }).waitFor();
   expect(await conversation()).toEqual([first, answers[0]]);
 
-  // With the page's own button, and a reload while the answer is unfinished.
+  // With the page's own button, and a reload.
   const next = (await answering.textContent()) as string;
   await ask(second);
   await answering.dispatchEvent('click');
