@@ -65,10 +65,10 @@ const faults: Readonly<Record<string, (victim: WorkerProcess) => Promise<() => u
 const sizeOf = (...path: string[]): number => statSync(join(directory, ...path), { throwIfNoEntry: false })?.size ?? 0;
 
 /**
- * How much a figure may grow from the third quarter to the last. Some growth is normal: finished tasks and runs are
- * kept for an hour or more, and faults are random.
+ * How much a figure may grow from the third quarter to the last, because faults are random. What is never freed would
+ * grow by 1.4: tasks, runs and items are kept for only a minute.
  */
-const allowedGrowth = { heapMB: 1.1, rssMB: 1.15, handles: 1.1, diskMB: 1.25, logKB: 1.5 };
+const allowedGrowth = { heapMB: 1.1, rssMB: 1.15, handles: 1.1, diskMB: 1.1, logKB: 1.5 };
 type Figure = keyof typeof allowedGrowth;
 
 /** The resource usage of a process that is never killed, for each quarter of the run. */

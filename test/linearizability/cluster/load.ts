@@ -1,8 +1,13 @@
 /** A steady load on all parts of a node, and what its process uses meanwhile. For `npm run soak -- endurance`. */
+import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index.ts';
 import type { Results } from './protocol.ts';
+
+/** Short, so that a run forgets many times as much as it keeps. */
+const keepMs = 60_000;
+const kilobyte = (): string => randomBytes(512).toString('hex');
 
 const outcomes: Record<string, Record<string, number>> = {};
 
@@ -30,9 +35,10 @@ export function startLoad(mesh: Mesh): void {
     if (round % 7 === 0) await save(round);
     return round;
   });
-  const queue = coordination.tasks<number, number>('load');
-  void queue.work(({ input }) => input);
-  const workflow = mesh.workflows.define('load', (flow, round: number) => flow.step('only', () => round));
+  const queue = coordination.tasks<string, number>('load', { keepDoneMs: keepMs, keepFailedMs: keepMs });
+  void queue.work(({ input }) => input.length, { concurrency: 8 });
+  const workflow = mesh.workflows.define('load', (flow) => flow.step('only', kilobyte), { keepMs });
+  const topic = mesh.streams.get<string>('load', { keepMs });
   const variable = mesh.variables.float('load', { min: 0, max: 100, default: 0 });
   const limiter = infrastructure.rateLimiter({ id: 'load', requestsPerSecond: 100 });
   infrastructure.circuitBreaker({ agent: 'keeper-0' });
@@ -54,12 +60,13 @@ export function startLoad(mesh: Mesh): void {
     await delay(500);
     await registration.unregister();
   });
-  void repeat('task', 5_000, async (round) => {
-    const key = `${mesh.id}-${round}`;
-    await queue.add({ key, input: round });
-    await queue.result(key, soon());
+  void repeat('tasks', 1_000, async (round) => {
+    const keyOf = (n: number): string => `${mesh.id}-${round}-${n}`;
+    await queue.add(Array.from({ length: 10 }, (_, n) => ({ key: keyOf(n), input: kilobyte() })));
+    await queue.result(keyOf(9), soon());
   });
-  void repeat('workflow', 10_000, async (round) => (await workflow.start(round)).result(soon()));
+  void repeat('workflow', 1_000, async () => (await workflow.start(undefined)).result(soon()));
+  void repeat('topic', 1_000, () => topic.append(kilobyte()));
 }
 
 /** Needs `--expose-gc`. */
