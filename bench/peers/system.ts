@@ -1,0 +1,27 @@
+/** What a system provides for `bench/peers.ts`. */
+import type { Place } from './place.ts';
+
+export interface System {
+  /** Names something that it needs and that this machine lacks. */
+  missing(): string | undefined;
+  /** Starts its servers, and returns what `connect` needs to reach them. */
+  serve(place: Place): Promise<string>;
+  connect(address: string): Promise<Client>;
+}
+
+export interface Client {
+  queue(name: string, concurrency: number): Promise<Queue>;
+  /** Runs a workflow whose steps each return 1. Resolves with their sum once the end of the run is stored. */
+  run(steps: number): Promise<number>;
+}
+
+export interface Input {
+  readonly n: number;
+}
+
+export interface Queue {
+  add(inputs: readonly Input[]): Promise<unknown>;
+  work(handler: (input: Input) => void): Promise<void>;
+  /** Counts the tasks whose end the server has stored. `isLast` says that all have been handled. */
+  done(isLast: boolean): Promise<number>;
+}

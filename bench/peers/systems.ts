@@ -1,0 +1,7 @@
+import { bullmq } from './bullmq.ts';
+import { dbos } from './dbos.ts';
+import { quorateWith } from './quorate.ts';
+import { restate } from './restate.ts';
+
+export const systems = { quorate: quorateWith(1), quorate3: quorateWith(3), bullmq, dbos, restate };
+export type SystemName = keyof typeof systems;

@@ -1,0 +1,92 @@
+/** The work of `bench/peers.ts`. It is the same for all systems. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { quantile } from '../harness.ts';
+import { inParallel, until } from './loops.ts';
+import type { Client } from './system.ts';
+import type { SystemName } from './systems.ts';
+
+export interface Sizes {
+  readonly tasks: number;
+  /** The longest time for which tasks are worked on. */
+  readonly seconds: number;
+  readonly runs: number;
+}
+
+export interface Figures {
+  readonly tasksPerSec64?: number;
+  readonly tasksPerSec1?: number;
+  readonly addPerSec?: number;
+  readonly stepMs?: number;
+  readonly workflowsPerSec?: number;
+}
+
+export const parts = {
+  async tasks64(client: Client, { tasks, seconds }: Sizes): Promise<Figures> {
+    await drain(client, 'warm', 64, 500, warmUpSeconds);
+    const { perSec, addPerSec } = await drain(client, 'work', 64, tasks, seconds);
+    return { tasksPerSec64: perSec, addPerSec };
+  },
+  async tasks1(client: Client, { tasks, seconds }: Sizes): Promise<Figures> {
+    await drain(client, 'warm', 1, 250, warmUpSeconds);
+    return { tasksPerSec1: (await drain(client, 'work', 1, tasks, seconds)).perSec };
+  },
+  async workflows(client: Client, { runs }: Sizes): Promise<Figures> {
+    const run = async (steps: number): Promise<void> => {
+      const sum = await client.run(steps);
+      if (sum !== steps) throw new Error(`A run of ${steps} steps returned ${sum}.`);
+    };
+    await inParallel(96, 32, () => run(3));
+    await run(90);
+    const longMs = await medianMs(() => run(200));
+    const manyMs = await medianMs(() => inParallel(runs, 64, () => run(3)));
+    return { stepMs: longMs / 200, workflowsPerSec: (runs * 1_000) / manyMs };
+  },
+};
+export type Part = keyof typeof parts;
+
+export interface Job {
+  readonly system: SystemName;
+  readonly part: Part;
+  readonly sizes: Sizes;
+  readonly address: string;
+}
+
+const warmUpSeconds = 60;
+
+/** Adds tasks while nobody works. Then works, from the first handler until all results are stored or time is up. */
+async function drain(
+  client: Client,
+  name: string,
+  concurrency: number,
+  count: number,
+  seconds: number,
+): Promise<{ readonly addPerSec: number; readonly perSec: number }> {
+  const queue = await client.queue(name, concurrency);
+  const inputs = Array.from({ length: count }, (_, n) => ({ n }));
+  const addedFrom = performance.now();
+  await queue.add(inputs);
+  const addPerSec = (count * 1_000) / (performance.now() - addedFrom);
+
+  const [first, last] = [Promise.withResolvers<number>(), Promise.withResolvers<boolean>()];
+  const handled = new Set<number>();
+  await queue.work(({ n }) => {
+    if (handled.size === 0) first.resolve(performance.now());
+    if (handled.add(n).size === count) last.resolve(true);
+  });
+  const began = await first.promise;
+  const isAll = await Promise.race([last.promise, delay(seconds * 1_000, false)]);
+  if (isAll) await until('The last result', async () => (await queue.done(true)) === count, 1);
+  const done = isAll ? count : await queue.done(false);
+  if (done > handled.size) throw new Error(`${done} tasks are done, but only ${handled.size} were handled.`);
+  return { addPerSec, perSec: (done * 1_000) / (performance.now() - began) };
+}
+
+async function medianMs(work: () => Promise<void>): Promise<number> {
+  const times: number[] = [];
+  for (const _ of [1, 2, 3]) {
+    const began = performance.now();
+    await work();
+    times.push(performance.now() - began);
+  }
+  return quantile(times, 0.5) as number;
+}
