@@ -5,7 +5,6 @@ import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
@@ -35,7 +34,8 @@ export interface AttemptParts {
   readonly agreedNow: () => number;
 }
 
-export interface Job extends Tries {
+export interface Job {
+  readonly options: Tries;
   readonly call: number;
   readonly key: string;
   readonly name: string;
@@ -70,25 +70,25 @@ export class Attempts {
   readonly #parts: AttemptParts;
   readonly #journal: OwnJournal;
   /** Aborts when this node stops executing the run. */
-  readonly #over: AbortSignal;
-  /** Aborts when the run is handed over. A step that waits for a retry is left to another node. */
-  readonly #leaving = new WideAbort();
-  /** Aborts together with `#leaving`, or earlier when the run starts to be undone. */
+  readonly #over: WideAbort;
+  /** The run is being handed over. A step that waits for a retry is left to another node. */
+  #isLeaving = false;
+  /** Aborts then, or with `#over`. */
+  readonly #gone = new WideAbort();
+  /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
   readonly #halted = new WideAbort();
   /** Each with `isDetached`. */
   readonly #running = new Map<Promise<void>, boolean>();
-  /** Resolved while steps may start. */
-  #unpaused = Promise.withResolvers<void>();
-  #isPaused = false;
+  /** Set while the run is paused. */
+  #pause: PromiseWithResolvers<void> | undefined;
   /** How many jobs wait for a slot, and how many hold one. */
   #queued = 0;
   #placed = 0;
 
-  constructor(parts: AttemptParts, journal: OwnJournal, over: AbortSignal) {
+  constructor(parts: AttemptParts, journal: OwnJournal, over: WideAbort) {
     this.#parts = parts;
     this.#journal = journal;
     this.#over = over;
-    this.#unpaused.resolve();
   }
 
   get isInStep(): boolean {
@@ -101,20 +101,17 @@ export class Attempts {
 
   /** No step runs, or is about to. */
   get isResting(): boolean {
-    return this.#isPaused ? this.#placed === 0 : this.#steps().length === 0;
+    return this.#pause !== undefined ? this.#placed === 0 : this.#steps().length === 0;
   }
 
   /** Blocks new steps until `resume`. */
   hold(): void {
-    if (this.#isPaused) return;
-    this.#isPaused = true;
-    this.#unpaused = Promise.withResolvers();
-    ignorePromise(this.#unpaused.promise);
+    this.#pause ??= Promise.withResolvers();
   }
 
   resume(): void {
-    this.#isPaused = false;
-    this.#unpaused.resolve();
+    this.#pause?.resolve();
+    this.#pause = undefined;
   }
 
   /** Abandons the steps that wait for their turn. Undos and the waits for children go on. */
@@ -122,11 +119,16 @@ export class Attempts {
     this.#halted.abort(reason);
   }
 
+  /** Abandons all jobs that wait for their turn. */
+  stop(reason: unknown): void {
+    this.#gone.abort(reason);
+    this.halt(reason);
+  }
+
   /** Starts no more steps, and resolves when the running ones have ended. Child runs continue without this node. */
   async drain(): Promise<void> {
-    const reason = stopped();
-    this.#leaving.abort(reason);
-    this.halt(reason);
+    this.#isLeaving = true;
+    this.stop(stopped());
     for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
   }
 
@@ -141,25 +143,27 @@ export class Attempts {
 
   /** Counts a step or an undo as running until it has settled. `drain` does not wait for work that `isDetached`. */
   track(work: Promise<void>, isDetached = false): void {
-    const running = work.catch(() => undefined).finally(() => this.#running.delete(running));
+    const forget = (): void => void this.#running.delete(running);
+    const running = work.then(forget, forget);
     this.#running.set(running, isDetached);
   }
 
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
-  async try(job: Job, unwanted: AbortSignal): Promise<Tried> {
-    const { retries = 0, backoffMs = 1_000, call, name, earlier } = job;
+  async try(job: Job, unwanted: WideAbort): Promise<Tried> {
+    const { call, name, earlier } = job;
+    const { retries = 0, backoffMs = 1_000 } = job.options;
     const { tools, agreedNow } = this.#parts;
     const backoff = new Backoff(tools.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
-    const needless = job.isChild || job.isUndo ? firstOf(this.#over, this.#leaving.share()) : this.#halted.share();
+    const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
     let waitMs = 0;
     for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
     if (earlier !== undefined) waitMs += earlier.at - agreedNow();
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
-      if (waitMs > 0) await pause(tools.clock, waitMs, needless);
+      if (waitMs > 0) await pause(tools.clock, waitMs, needless.share());
       const tried = await this.#attempt(job, attempt, unwanted, needless);
       if (tried.isFinal) return tried;
       const { error, value } = tried;
-      if (error === abandoned || (this.#leaving.aborted && isShutdown(error))) throw error;
+      if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
       const limitedMs = limitedForMs(error);
       const counts = limitedMs === undefined && !lacksQuorum(error);
       if (counts && (attempt > retries || isHopeless(error))) return tried;
@@ -175,12 +179,13 @@ export class Attempts {
   async #attempt(
     job: Job,
     attempt: number,
-    unwanted: AbortSignal,
-    needless: AbortSignal,
-  ): Promise<Tried & { readonly isFinal: boolean; readonly left: Promise<void> }> {
-    const { timeoutMs, key, name, run } = job;
+    unwanted: WideAbort,
+    needless: WideAbort,
+  ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
+    const { key, name, run } = job;
+    const { timeoutMs } = job.options;
     const { tools, id, token, leaseMs, turns } = this.#parts;
-    const { clock } = tools;
+    const { clock, telemetry } = tools;
     const leave = await this.#enter(job, needless);
     const noted = job.onBegin();
     if (noted !== undefined) await noted;
@@ -188,11 +193,21 @@ export class Attempts {
     if (needless.aborted) leave();
     needless.throwIfAborted();
     using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-    const signal = firstOf(unwanted, late?.signal);
-    const work = async (): Promise<unknown> => run({ key, token, attempt, signal });
+    let signal: AbortSignal | undefined;
+    const context: StepContext = {
+      key,
+      token,
+      attempt,
+      get signal() {
+        signal ??= firstOf(unwanted.share(), late?.signal);
+        return signal;
+      },
+    };
+    const work = async (): Promise<unknown> => run(context);
+    const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
     let blocked: QuorateError | undefined;
     const running = underLease(
-      () => inStep.run(this, () => during(tools.telemetry, () => this.#workOn(name, key), work)),
+      () => inStep.run(this, traced),
       `Step '${name}'`,
       leaseMs,
       tools,
@@ -201,21 +216,31 @@ export class Attempts {
         tools.onError(error, `workflow run '${id}'`);
       },
     );
-    const left = hasLeft(clock, running, signal).then(leave);
-    const ended = { tries: attempt, left };
+    /** Set if the attempt is aborted. It keeps its slot until it ends, or for a grace period. */
+    let left: Promise<void> | undefined;
+    const linger = (): void => {
+      left ??= hasLeft(clock, running, context.signal).then(leave);
+    };
+    unwanted.listen(linger);
     let hasReturned = false;
     try {
       const result = await untilAborted(running, late?.signal);
       hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
-      return { ...ended, kind: 'done', value: encodeLarge('The result of a step', result), isFinal: true };
+      return { kind: 'done', value: encodeLarge('The result of a step', result), tries: attempt, isFinal: true };
     } catch (error) {
-      if (late?.signal.aborted) this.track(left, true);
+      if (late?.signal.aborted) {
+        linger();
+        this.track(left as Promise<void>, true);
+      }
       // The step blocked the event loop until the lease was lost. A retry would do the same.
       if (blocked !== undefined && this.#over.aborted) {
-        return { ...ended, kind: 'failed', value: encodeFailure(blocked), isFinal: true };
+        return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
       }
       unwanted.throwIfAborted();
-      return { ...ended, kind: 'failed', value: encodeFailure(error), error, isFinal: hasReturned };
+      return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
+    } finally {
+      unwanted.unlisten(linger);
+      if (left === undefined) leave();
     }
   }
 
@@ -237,30 +262,33 @@ export class Attempts {
    * Waits until the run is not paused, a slot is free, and the results of earlier steps do not pile up. Returns a function
    * that frees the slot.
    */
-  async #enter({ isChild }: Job, needless: AbortSignal): Promise<() => void> {
+  async #enter({ isChild }: Job, needless: WideAbort): Promise<() => void> {
+    const { slots } = this.#parts;
+    const leave = (): void => {
+      if (isChild) return;
+      this.#placed -= 1;
+      slots.leave();
+    };
     for (;;) {
       needless.throwIfAborted();
-      if (this.#isPaused) await untilAborted(this.#unpaused.promise, needless);
-      const leave = isChild ? (): void => undefined : await this.#takeSlot(needless);
+      if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
+      if (!isChild) {
+        if (!slots.take()) await this.#queue(needless);
+        this.#placed += 1;
+      }
       while (this.#journal.isBehind && !this.#over.aborted) await this.#journal.written();
-      if (!this.#isPaused) return leave;
+      if (this.#pause === undefined) return leave;
       leave();
     }
   }
 
-  async #takeSlot(needless: AbortSignal): Promise<() => void> {
-    const { slots } = this.#parts;
+  async #queue(needless: WideAbort): Promise<void> {
     this.#queued += 1;
     try {
-      await slots.enter(needless);
+      await this.#parts.slots.enter(needless.share());
     } finally {
       this.#queued -= 1;
     }
-    this.#placed += 1;
-    return () => {
-      this.#placed -= 1;
-      slots.leave();
-    };
   }
 }
 

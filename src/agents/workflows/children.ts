@@ -7,10 +7,10 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import { abandoned } from './attempts.ts';
 import { childIdTooLong, decoded, isUnstorable, waitsForItself } from './failures.ts';
-import { foundSchema, type Head, runTopic } from './journal/commands.ts';
+import { foundSchema, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { OwnJournal } from './own-journal.ts';
-import { resultOf } from './run-result.ts';
+import { type EndOf, type RunEnd, resultOf } from './run-result.ts';
 
 export interface Child {
   readonly id: string;
@@ -28,6 +28,7 @@ export interface ChildrenParts {
   readonly startChild: (child: Child, signal: AbortSignal) => Promise<void>;
   /** Returns the children of a run, if this node executes it. */
   readonly childrenOf: (id: string) => Children | undefined;
+  readonly endOf: EndOf;
 }
 
 /** Delay before asking again after the validators have refused, in milliseconds. */
@@ -36,11 +37,6 @@ const refusedMs = 5_000;
 const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
 const undoMistakes: readonly string[] = ['NOT_FOUND', 'INVALID_ARGUMENT'];
 const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
-
-interface End {
-  readonly head: Head;
-  readonly outcome: Uint8Array | undefined;
-}
 
 export class Children {
   /** The ids of the runs that this run waits for. */
@@ -103,8 +99,10 @@ export class Children {
   }
 
   /** A child that is stuck has not ended: somebody may repair and resume it. */
-  #endOf(id: string, signal: AbortSignal): Promise<End> {
+  async #endOf(id: string, signal: AbortSignal): Promise<RunEnd> {
     const { client } = this.#parts.tools;
+    const end = await this.#parts.endOf(id, signal);
+    if (end !== undefined) return end;
     return client.until({
       topic: runTopic(id),
       signal,

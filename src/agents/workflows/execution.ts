@@ -32,9 +32,10 @@ import {
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts, type Step, type Undo } from './jobs.ts';
-import { type Entry, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, type Head, isLargeValue, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
 import { Progress } from './progress.ts';
+import type { RunEnd } from './run-result.ts';
 import { Trial } from './trial.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -43,6 +44,8 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
   readonly code: (execution: Execution, input: Value) => unknown;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
+  /** Called when the journal has ended, or continues as new. */
+  readonly onEnded: () => void;
 }
 
 /** A call whose outcome the code has not received yet. */
@@ -70,9 +73,7 @@ export class Execution {
   readonly children: Children;
   readonly #parts: ExecutionParts;
   /** Aborts when this node stops executing the run. */
-  readonly #over = new AbortController();
-  /** The same, for the many children that a run may wait for. */
-  readonly #overAll = new WideAbort();
+  readonly #over = new WideAbort();
   /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
   /** How many calls the code has made. */
@@ -96,6 +97,10 @@ export class Execution {
   #isClosed = false;
   /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
+  /** The run's last entry is on its way to the validators. */
+  #hasSentEnd = false;
+  /** Set when they have stored it. */
+  #ended: RunEnd | undefined;
   readonly #stall: Alarm;
   /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
@@ -105,10 +110,12 @@ export class Execution {
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
-    const over = this.#over.signal;
+    const over = this.#over;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
     const journal = new OwnJournal({
-      ...parts,
+      tools: parts.tools,
+      id: parts.id,
+      token: parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
       onNews: () => void this.#deliver(),
@@ -122,7 +129,7 @@ export class Execution {
     const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools.suspects, journal)];
     const { progress } = this;
     this.#jobs = new Jobs(parts, { journal, attempts, trial, progress, over, refuse: (why) => this.#refuse(why) });
-    this.children = new Children(parts, journal, () => this.#overAll.share());
+    this.children = new Children(parts, journal, () => over.share());
     [this.#journal, this.#attempts, this.#trial] = [journal, attempts, trial];
   }
 
@@ -145,18 +152,18 @@ export class Execution {
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    const [journal, trial, { signal }] = [this.#journal, this.#trial, this.#over];
+    const [journal, trial, over] = [this.#journal, this.#trial, this.#over];
     if (!journal.isUpgraded) await journal.open();
     if (entries !== undefined) journal.learn(0, entries);
-    await journal.read(1);
+    else await journal.read(1);
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
     this.#jobs.writeLeftovers();
     await journal.written();
     if (trial.isGuilty && trial.blamesCode) return this.#giveUp();
-    await trial.begin(signal);
+    await trial.begin(over);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
-    if (first === undefined || signal.aborted) return;
+    if (first === undefined || over.aborted) return;
     this.now = first.at;
     this.#resumedAt = this.progress.heardAt(0, first);
     void this.#parts.context.run(this.#run, this, input);
@@ -177,6 +184,26 @@ export class Execution {
     void this.#journal.read(length);
   }
 
+  /**
+   * Resolves when this node stops executing the run: with its end, if this node wrote that. Returns undefined if the end
+   * may be stored already, because the id could belong to another run by now.
+   */
+  whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    if (this.#hasSentEnd || this.#over.aborted || signal?.aborted) return undefined;
+    return new Promise((resolve, reject) => {
+      const onOver = (): void => {
+        signal?.removeEventListener('abort', onAbort);
+        resolve(this.#ended);
+      };
+      const onAbort = (): void => {
+        this.#over.unlisten(onOver);
+        reject(signal?.reason);
+      };
+      this.#over.listen(onOver);
+      signal?.addEventListener('abort', onAbort, { once: true });
+    });
+  }
+
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
     await this.#attempts.drain();
@@ -193,7 +220,8 @@ export class Execution {
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
     this.#over.abort(reason);
-    this.#overAll.abort(reason);
+    this.#journal.close();
+    this.#attempts.stop(reason);
     this.#endSteps(reason);
     this.#trial.end();
     this.#stall.cancel();
@@ -211,7 +239,7 @@ export class Execution {
     this.assertOutsideOfSteps(name);
     const number = this.#made;
     const written = this.#ahead.get(number);
-    if (this.#isFrozen || this.#isClosed || this.#over.signal.aborted) return;
+    if (this.#isFrozen || this.#isClosed || this.#over.aborted) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
@@ -235,7 +263,7 @@ export class Execution {
 
   perform(number: number, step: Step): void {
     if (!step.isChild) this.#fresh.push(step.name);
-    this.#jobs.perform(number, step, this.#ending.share());
+    this.#jobs.perform(number, step, this.#ending);
   }
 
   sleep(number: number, ms: number): void {
@@ -255,6 +283,7 @@ export class Execution {
 
   /** Resolves when this entry and all earlier ones are in the journal. */
   write(entry: Written): Promise<void> {
+    this.#hasSentEnd ||= entry.kind === 'ended';
     return this.#journal.write(entry);
   }
 
@@ -286,19 +315,19 @@ export class Execution {
 
   /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
   async #deliver(): Promise<void> {
-    if (this.#isDelivering || this.now === 0) return;
+    if (this.#isDelivering || this.now === 0 || this.#over.aborted) return;
     this.#isDelivering = true;
     const { tools, turns } = this.#parts;
-    const { signal } = this.#over;
+    const over = this.#over;
     await settled();
-    for (let next = this.#next(); next !== undefined && !signal.aborted; next = this.#next()) {
+    for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
       // The last outcome may be what makes the code end its process, and undoing does not need it.
       this.#isFrozen ||= this.#trial.blamesCode && this.#ending.aborted && this.#ahead.size === 0;
       const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
       const found = isNeeded ? this.#journal.valueAt(this.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
       for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
-      if (signal.aborted) break;
+      if (over.aborted) break;
       this.#journal.release(this.delivered);
       this.delivered += 1;
       this.#deliverOne(next, value);
@@ -306,10 +335,10 @@ export class Execution {
     }
     this.#isDelivering = false;
     const isAtEnd = this.delivered === this.#journal.entries.length;
-    if (isAtEnd || signal.aborted) this.#stall.cancel();
+    if (isAtEnd || over.aborted) this.#stall.cancel();
     else this.#stall.setBy(tools.clock.now() + stallMs);
     if (isAtEnd && this.#trial.isOn) void this.#acquitIfResting();
-    if (this.#end === undefined || this.#isFrozen || signal.aborted) return;
+    if (this.#end === undefined || this.#isFrozen || over.aborted) return;
     if (!isAtEnd) this.#refuseNext();
     else if (!this.#ending.aborted) {
       void this.write(this.#end);
@@ -391,7 +420,16 @@ export class Execution {
     else if (isUndoing(entry)) {
       this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
       if (kind === 'cancel') this.#attempts.resume();
-    } else if (kind === 'ended' || kind === 'continued') this.stop(hasEnded);
+    } else if (kind === 'ended' || kind === 'continued') this.#onEnd(entry);
+  }
+
+  #onEnd({ kind, name, value }: Entry): void {
+    const { id, workflow, onEnded } = this.#parts;
+    if (kind === 'ended' && this.#hasSentEnd && typeof value !== 'number' && !isLargeValue(value)) {
+      this.#ended = { head: { id, workflow, state: name as Head['state'] }, outcome: value };
+    }
+    this.stop(hasEnded);
+    onEnded();
   }
 }
 

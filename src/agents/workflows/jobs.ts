@@ -1,6 +1,5 @@
 /** Performs the steps, child runs and undos of one run, and writes what comes of them. */
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import type { Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Attempts, Job, Tried, Tries } from './attempts.ts';
@@ -17,8 +16,10 @@ import {
 import type { Entry, Written } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Progress } from './progress.ts';
+import { noteAfterMs, type SlowSteps } from './slow-steps.ts';
 import type { Trial } from './trial.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
+import type { WideAbort } from './wide-abort.ts';
 
 export interface Step {
   readonly name: string;
@@ -41,6 +42,7 @@ export interface RunParts {
   readonly id: string;
   /** Set if an earlier run may have had this id. */
   readonly mark: number | undefined;
+  readonly slowSteps: SlowSteps;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
   readonly outcomesOf: (startedAt: number) => Outcomes;
 }
@@ -50,12 +52,9 @@ interface JobsParts {
   readonly attempts: Attempts;
   readonly progress: Progress;
   readonly trial: Trial;
-  readonly over: AbortSignal;
+  readonly over: WideAbort;
   readonly refuse: (why: Obstacle) => void;
 }
-
-/** A step that takes this long is noted while it runs, in milliseconds. A quicker one costs no second command. */
-const noteAfterMs = 1_000;
 
 export class Jobs {
   readonly undos = new Map<number, Undo>();
@@ -94,7 +93,7 @@ export class Jobs {
   }
 
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
-  perform(call: number, step: Step, ending: AbortSignal): void {
+  perform(call: number, step: Step, ending: WideAbort): void {
     const { attempts, trial, refuse } = this.#parts;
     const { name, isChild } = step;
     if (!isChild && trial.isGuilty) {
@@ -102,10 +101,10 @@ export class Jobs {
       return;
     }
     const key = step.options.key ?? this.keyOf(call, name);
-    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, took }) => {
+    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, tookMs }) => {
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
-      else void this.#writeOutcome({ kind, value, tries, call, name, ...took });
+      else void this.#writeOutcome(timed({ kind, value, tries, call, name }, tookMs));
     });
     // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
     attempts.track(performing, isChild);
@@ -116,33 +115,29 @@ export class Jobs {
     { name, options, isChild, run, shown }: Step,
     key: string,
     isUndo: boolean,
-    unwanted: AbortSignal,
-  ): Promise<Tried & { readonly took: { readonly tookMs?: number } }> {
+    unwanted: WideAbort,
+  ): Promise<Tried & { readonly tookMs: number | undefined }> {
     const { attempts, journal, progress, trial } = this.#parts;
+    const { slowSteps } = this.#run;
     const { clock } = this.#run.tools;
     let since: number | undefined;
-    let timer: Timer | undefined;
     const elapsedMs = (): number => Math.round(clock.now() - (since ?? 0));
     const note = (): void => {
-      timer?.cancel();
-      timer = undefined;
       if (!unwanted.aborted) this.#note(call, name, { ...shown, agoMs: elapsedMs() });
     };
     const onBegin: Job['onBegin'] = () => {
-      if (since === undefined && !isUndo && journal.isUpgraded) timer = clock.after(noteAfterMs, note);
+      if (since === undefined && !isUndo && journal.isUpgraded) slowSteps.watch(note);
       since ??= clock.now();
       return trial.isOn && !isChild ? journal.write({ kind: 'began', call, name }) : undefined;
     };
     const earlier = progress.failuresOf(call, name);
     try {
-      const tried = await attempts.try(
-        { ...options, call, key, name, run, isChild, isUndo, earlier, onBegin },
-        unwanted,
-      );
-      if (timer !== undefined && shown !== undefined) note();
-      return { ...tried, took: journal.isUpgraded ? { tookMs: elapsedMs() } : {} };
+      const job = { options, call, key, name, run, isChild, isUndo, earlier, onBegin };
+      const { kind, value, tries, error } = await attempts.try(job, unwanted);
+      if (shown !== undefined && slowSteps.forget(note)) note();
+      return { kind, value, tries, error, tookMs: journal.isUpgraded ? elapsedMs() : undefined };
     } finally {
-      timer?.cancel();
+      slowSteps.forget(note);
     }
   }
 
@@ -198,12 +193,18 @@ export class Jobs {
     const { trial, over } = this.#parts;
     const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
     const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
-    const { kind, value, took } =
+    const { kind, value, tookMs } =
       trial.isGuilty && !undo.isChild
-        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.losses)), took: {} }
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.losses)), tookMs: undefined }
         : await this.#try(call, { ...undo, name, run }, key, true, over);
-    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, ...took });
+    await this.#writeOutcome(timed({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value }, tookMs));
   }
+}
+
+/** Format 5 refuses the field, even if it is undefined. */
+function timed(outcome: Written & { kind: 'done' | 'failed' | 'undone' | 'notUndone' }, tookMs?: number): Written {
+  if (tookMs !== undefined) outcome.tookMs = tookMs;
+  return outcome;
 }
 
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */

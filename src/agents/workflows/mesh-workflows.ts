@@ -64,6 +64,7 @@ export class MeshWorkflows implements Workflows {
       reader: new RunReader(tools, warn),
       stopping: stopping.signal,
       newId: (workflow) => this.#nextId(workflow),
+      endOf: (id, signal) => this.#worker.endOf(id, signal),
     };
   }
 
@@ -112,29 +113,35 @@ export class MeshWorkflows implements Workflows {
     });
   }
 
-  async #start(
-    { id, workflow, input, isGenerated, isUndoable }: Child,
-    patience: RetryOptions,
-    parent?: readonly [id: string, token: number],
-  ): Promise<void> {
+  async #start(started: Child, patience: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
+    const { id, workflow, input, isGenerated, isUndoable } = started;
     const { client, telemetry } = this.#tools;
     // Nobody else starts a run whose id this call has made up.
     const isSure = client.isKnownUpgraded || (isGenerated && parent === undefined);
+    const stored = isSure ? input : await client.comparable(input, patience);
+    const onAnswer = this.#worker.claim(started);
     const command = {
-      ...{ kind: 'journal.start', id, workflow, input: isSure ? input : await client.comparable(input, patience) },
+      kind: 'journal.start',
+      id,
+      workflow,
+      input: stored,
       ...(parent !== undefined && { parent }),
       ...(isGenerated && client.isKnownUpgraded && { generated: true }),
       ...(isUndoable && { undoable: true }),
+      ...(onAnswer !== undefined && { claim: true }),
     };
     const work = (): Work => ({ name: `start ${workflow}`, kind: 'producer', details: { 'quorate.run': id } });
-    await during(telemetry, work, async (trace) => {
-      const traced = trace === undefined ? command : { ...command, trace: trace.traceparent };
-      accepted(await client.repeat(traced, { ...patience, need: parent === undefined ? 'new' : 'open' }), {
+    let traceparent: string | undefined;
+    const answer = await during(telemetry, work, async (trace) => {
+      traceparent = trace?.traceparent;
+      const traced = trace === undefined ? command : { ...command, trace: traceparent };
+      return accepted(await client.repeat(traced, { ...patience, need: parent === undefined ? 'new' : 'open' }), {
         ALREADY_EXISTS: (data) =>
           `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
         NOT_PERMITTED: () => `Run '${id}' of the original is still being undone. The new child starts after that.`,
       });
     });
+    onAnswer?.(answer, traceparent);
   }
 
   get<Result = Value>(id: string): WorkflowRun<Result> {

@@ -5,9 +5,11 @@
 
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { isUnstorable, notOwner } from './failures.ts';
 import {
@@ -21,13 +23,14 @@ import {
   type Written,
 } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import type { WideAbort } from './wide-abort.ts';
 
 export interface OwnJournalParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'self' | 'onError'>;
   readonly id: string;
   readonly token: number;
   /** Aborts all pending reads and writes. */
-  readonly over: AbortSignal;
+  readonly over: WideAbort;
   /** Called for each new entry, in order. */
   readonly onEntry: (entry: Entry, index: number) => void;
   /** Called after each batch of new entries. */
@@ -56,7 +59,15 @@ const losses: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPE
 const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(error.code);
 const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
   typeof value === 'object' ? value.length : 0;
-const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || bytesOf(entry) > maxValueBytes;
+const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
+const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(entry);
+
+const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true, need: 'open' } as const;
+const refusalsOf = (id: string): Sentences => ({
+  STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
+  LIMIT_EXCEEDED: () =>
+    'The journals of workflows are full: they hold 16 MiB until every validator runs this release. Cancel some runs, or upgrade the remaining validators.',
+});
 
 export class OwnJournal {
   readonly entries: Entry[] = [];
@@ -67,7 +78,7 @@ export class OwnJournal {
   #heldBytes = 0;
   /** The last page that was read for its values. */
   #page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
-  #writing: Promise<void> | undefined;
+  #writing: PromiseWithResolvers<void> | undefined;
   #reading: Promise<void> | undefined;
   #isUpgraded = false;
 
@@ -90,12 +101,21 @@ export class OwnJournal {
   write(entry: Written): Promise<void> {
     this.#queue.push(entry);
     this.#queuedBytes += bytesOf(entry);
-    this.#writing ??= this.#flush();
-    return this.#writing;
+    if (this.#writing === undefined) {
+      this.#writing = Promise.withResolvers();
+      void this.#flush(this.#writing.resolve);
+    }
+    return this.#writing.promise;
   }
 
-  async written(): Promise<void> {
-    await this.#writing;
+  /** Returns a promise like that of `write`, if entries wait to be written. */
+  written(): Promise<void> | undefined {
+    return this.#writing?.promise;
+  }
+
+  /** Call it when `over` has aborted. */
+  close(): void {
+    this.#writing?.resolve();
   }
 
   get isBehind(): boolean {
@@ -166,7 +186,8 @@ export class OwnJournal {
 
   /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
   async #persist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T | undefined> {
-    const { tools, id, over: signal, onLost } = this.#parts;
+    const { tools, id, over, onLost } = this.#parts;
+    const signal = over.share();
     for (let isTold = false; !signal.aborted; isTold = true) {
       try {
         return await tools.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true });
@@ -180,7 +201,7 @@ export class OwnJournal {
     return undefined;
   }
 
-  async #flush(): Promise<void> {
+  async #flush(done: () => void): Promise<void> {
     const { tools, id, over, onLost } = this.#parts;
     await undefined; // Batches the entries that are written in the same tick.
     let refusals = 0;
@@ -199,10 +220,11 @@ export class OwnJournal {
         if (refusals === 0) tools.onError(error, `workflow run '${id}'`);
         refusals += 1;
         if (isUnstorable(error) && this.#givesUp(error, refusals)) continue;
-        await pause(tools.clock, refusedMs, over).catch(() => undefined);
+        await pause(tools.clock, refusedMs, over.share()).catch(() => undefined);
       }
     }
     this.#writing = undefined;
+    done();
   }
 
   /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
@@ -227,22 +249,29 @@ export class OwnJournal {
   }
 
   async #append(entries: readonly Written[]): Promise<void> {
-    const { tools, id, token, over: signal } = this.#parts;
+    const { tools, id, token, over } = this.#parts;
     const command = { kind: 'journal.append', id, token, entries };
-    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true, need: 'open' } as const;
-    const answer = accepted(await tools.client.repeat(command, patience), {
-      STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
-      LIMIT_EXCEEDED: () =>
-        'The journals of workflows are full: they hold 16 MiB until every validator runs this release. Cancel some runs, or upgrade the remaining validators.',
-    });
-    const [from, length, at] = understood(appendedSchema, answer);
-    const asStored = entries.map((entry) => ({ at, node: tools.self, ...entry }));
+    let answer: Answer | undefined;
+    try {
+      // Only uploads and retries need a signal. One command ends by itself, and its token fences it.
+      if (entries.every(isSmall)) answer = await tools.client.submit(command);
+    } catch (error) {
+      if (!isRetryable(error)) throw error;
+    }
+    answer ??= await tools.client.repeat(command, { ...patience, signal: over.share() });
+    over.throwIfAborted();
+    const [from, length, at] = understood(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
     if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
-    if (isCertain && length === from + entries.length) this.learn(from, asStored);
-    await this.read(length);
+    if (isCertain && length === from + entries.length) {
+      this.learn(
+        from,
+        entries.map((entry) => ({ at, node: tools.self, ...entry })),
+      );
+    }
+    if (this.entries.length < length) await this.read(length);
   }
 
   /** Adds the entries from this index on, except those that the copy has. */

@@ -1,7 +1,7 @@
 /**
  * Keeps the executions of a node in step with the runs that the validators have assigned to it. Each assignment has a
  * higher token than all before it, and the node's runs are listed by token. So an event costs a read of one page, and
- * only a periodic check reads them all.
+ * only a periodic check reads them all. A run that this node starts itself may come with the answer, and needs no read.
  */
 import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
@@ -41,6 +41,8 @@ export class OwnedRuns {
   /** All assignments up to this token have been read. */
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
+  /** During a read: the runs that were claimed or have ended since it began, with their tokens. It may not know that. */
+  #newer: Map<string, number> | undefined;
 
   constructor(tools: CoordinationTools, parts: OwnedRunsParts) {
     this.#tools = tools;
@@ -65,6 +67,27 @@ export class OwnedRuns {
     this.executions.clear();
   }
 
+  /** Begins a run that came with the answer to its start, unless a read was faster. */
+  adopt(assignment: Assignment, entries: readonly Entry[]): void {
+    const { id, token } = assignment;
+    if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
+    this.#newer?.set(id, token);
+    this.#begin(assignment, entries);
+  }
+
+  /** Looks for runs that this node has got without being told. */
+  look(): void {
+    this.#following.read();
+  }
+
+  /** Call it when the journal of an execution has ended. */
+  forget(execution: Execution): void {
+    const { id, token } = execution;
+    if (this.executions.get(id) !== execution) return;
+    this.executions.delete(id);
+    this.#newer?.set(id, token);
+  }
+
   #onEvent(id: Value): void {
     this.#named.add(id as string);
     this.#following.read();
@@ -78,6 +101,7 @@ export class OwnedRuns {
     this.#named.clear();
     // A gap during the read resets it again.
     if (isCheck) this.#checkAt = Number.POSITIVE_INFINITY;
+    this.#newer = new Map();
     try {
       const tokens = isCheck ? undefined : [...doubted].map(({ token }) => token).sort((a, b) => b - a);
       const pages = await this.#readPages(tokens, doubted, signal);
@@ -85,11 +109,15 @@ export class OwnedRuns {
     } catch (error) {
       this.#checkAt = Number.NEGATIVE_INFINITY;
       throw error;
+    } finally {
+      this.#newer = undefined;
     }
-    const reason = doubted.size > 0 ? notOwner() : undefined;
+    let reason: Error | undefined;
     for (const execution of doubted) {
+      if (this.executions.get(execution.id) !== execution) continue;
+      reason ??= notOwner();
       execution.stop(reason);
-      if (this.executions.get(execution.id) === execution) this.executions.delete(execution.id);
+      this.executions.delete(execution.id);
     }
   }
 
@@ -113,11 +141,10 @@ export class OwnedRuns {
       for (const [id, workflow, version, token, length, entries, mark] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
-        if (known?.token !== token) this.#begin({ id, workflow, version, token, mark }, entries);
-        else {
+        if (known?.token === token) {
           doubted.delete(known);
           known.readUpTo(length);
-        }
+        } else if (token > (this.#newer?.get(id) ?? 0)) this.#begin({ id, workflow, version, token, mark }, entries);
       }
       after = page.next;
     }

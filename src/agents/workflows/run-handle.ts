@@ -6,7 +6,7 @@ import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { type ErrorData, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
-import { firstOf } from '../../base/runtime/waiting.ts';
+import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import type { Sentences } from '../../protocols/coordination/client/answers.ts';
 import {
@@ -26,7 +26,7 @@ import { accepted } from './journal/refusals.ts';
 import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
 import { noSuchRun, type RunReader } from './run-reader.ts';
-import { resultOf } from './run-result.ts';
+import { type EndOf, resultOf } from './run-result.ts';
 import { stepsOf } from './steps.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
@@ -35,6 +35,7 @@ export interface HandleParts {
   readonly reader: RunReader;
   readonly stopping: AbortSignal;
   readonly newId: (workflow: string) => string;
+  readonly endOf: EndOf;
 }
 
 /** A caller of `result` is warned when no node has had the run for this long, in milliseconds. */
@@ -138,10 +139,14 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
     const text = `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. ${advice}`;
     return new QuorateError('TIMED_OUT', text, { id, afterMs: timeoutMs });
   };
+  using deadline = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, late);
+  const unwanted = deadline === undefined ? signal : firstOf(signal, deadline.signal);
+  const here = parts.endOf(id, unwanted);
+  const end = here && (await here);
+  if (end !== undefined) return resultOf(end.head, decoded(end.outcome));
   const found = await client.until({
     topic: runTopic(id),
-    signal: firstOf(stopping, signal),
-    deadline: timeoutMs === undefined ? undefined : { afterMs: timeoutMs, error: late },
+    signal: firstOf(stopping, unwanted),
     async read(within) {
       const { head, outcome } = await reader.glance(id, { signal: within });
       if (head.endedAt !== undefined || head.state === 'stuck') {

@@ -5,8 +5,19 @@ import type { Value } from '../../base/value.ts';
 import type { Obstacle } from './failures.ts';
 import type { Head } from './journal/commands.ts';
 
+type Ended = Pick<Head, 'id' | 'workflow' | 'state' | 'rerunAs'>;
+
+/** How a run has ended, with its encoded result or error. */
+export interface RunEnd {
+  readonly head: Ended;
+  readonly outcome: Uint8Array | undefined;
+}
+
+/** Waits for the end of a run that this node executes. Without an end, ask the validators. */
+export type EndOf = (id: string, signal: AbortSignal | undefined) => Promise<RunEnd | undefined> | undefined;
+
 /** Returns the result of a run, or throws an error that explains why there is none. */
-export function resultOf(head: Head, outcome: Value): Value {
+export function resultOf(head: Ended, outcome: Value): Value {
   const { id, workflow, state, rerunAs } = head;
   if (state === 'done') return outcome;
   if (state === 'stuck') throw stuckError(head, outcome);
@@ -27,7 +38,7 @@ export function resultOf(head: Head, outcome: Value): Value {
   throw new QuorateError('WORKFLOW_FAILED', `${about} failed: ${message}`, data, { cause: reviveThrown(thrown) });
 }
 
-export function stuckError({ id, workflow, state }: Head, obstacle: Value): QuorateError {
+export function stuckError({ id, workflow, state }: Ended, obstacle: Value): QuorateError {
   const { call, was, is, losses, cause } = { ...(obstacle as object) } as Partial<Obstacle>;
   if (cause !== undefined) {
     const { what, message } = { ...cause };

@@ -46,12 +46,16 @@ export class Slots {
     this.#grant();
   }
 
+  /** Takes a slot if one is free, and returns whether it did. */
+  take(): boolean {
+    if (this.#free <= 0) return false;
+    this.#free -= 1;
+    return true;
+  }
+
   /** Resolves when the caller holds a slot. Release it with `leave`. */
   async enter(signal: AbortSignal): Promise<void> {
-    if (this.#free > 0) {
-      this.#free -= 1;
-      return;
-    }
+    if (this.take()) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     if (this.#line.add(resolve).size === 1) this.#watcher?.onLine();
     try {

@@ -6,6 +6,7 @@ import { firstOf } from '../../base/runtime/waiting.ts';
 import { isSuspect, type Suspects, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
 import type { Entry } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
+import type { WideAbort } from './wide-abort.ts';
 
 /** Entries that show that the run can get on, or that give it a new chance. */
 const acquittals: ReadonlySet<string> = new Set([
@@ -64,8 +65,8 @@ export class Trial {
   }
 
   /** Returns a promise if the run is a suspect. It resolves when the code may run, or `over` has aborted. */
-  begin(over: AbortSignal): Promise<void> | undefined {
-    return isSuspect(this.#losses) && this.#journal.isUpgraded ? this.#begin(over) : undefined;
+  begin(over: WideAbort): Promise<void> | undefined {
+    return isSuspect(this.#losses) && this.#journal.isUpgraded ? this.#begin(over.share()) : undefined;
   }
 
   async #begin(over: AbortSignal): Promise<void> {

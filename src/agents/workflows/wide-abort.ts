@@ -2,27 +2,50 @@
 const usersPerSignal = 64;
 
 /**
- * An `AbortController` for very many listeners. Adding a listener to a signal takes time in proportion to those that it
- * has, so 100,000 concurrent steps cannot share one.
+ * An `AbortController` that makes a signal only for those who ask. Most steps need none, and making one costs more than
+ * a short step. Adding a listener to a signal takes time in proportion to those that it has, so 100,000 concurrent steps
+ * cannot share one either.
  */
 export class WideAbort {
-  readonly #controllers: AbortController[] = [];
+  aborted = false;
+  #reason: unknown;
+  #listeners: Set<() => void> | undefined;
+  #signal: AbortSignal | undefined;
   #users = 0;
-  #end: { readonly reason: unknown } | undefined;
-
-  get aborted(): boolean {
-    return this.#end !== undefined;
-  }
 
   /** Returns a signal for one more user. */
   share(): AbortSignal {
-    if (this.#end !== undefined) return AbortSignal.abort(this.#end.reason);
-    if (this.#users++ % usersPerSignal === 0) this.#controllers.push(new AbortController());
-    return (this.#controllers.at(-1) as AbortController).signal;
+    if (this.aborted) return AbortSignal.abort(this.#reason);
+    if (this.#users++ % usersPerSignal === 0) {
+      const controller = new AbortController();
+      this.#signal = controller.signal;
+      this.listen(() => controller.abort(this.#reason));
+    }
+    return this.#signal as AbortSignal;
+  }
+
+  /** Calls the listener once: at the abort, or now if that has happened. */
+  listen(listener: () => void): void {
+    if (this.aborted) listener();
+    else {
+      this.#listeners ??= new Set();
+      this.#listeners.add(listener);
+    }
+  }
+
+  unlisten(listener: () => void): void {
+    this.#listeners?.delete(listener);
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) throw this.#reason;
   }
 
   abort(reason: unknown): void {
-    this.#end ??= { reason };
-    for (const controller of this.#controllers.splice(0)) controller.abort(reason);
+    if (this.aborted) return;
+    this.aborted = true;
+    this.#reason = reason;
+    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener();
+    this.#listeners = undefined;
   }
 }

@@ -4,14 +4,19 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
+import type { Value } from '../../base/value.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Child } from './children.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import { Execution } from './execution.ts';
 import { flowOver } from './flow.ts';
+import { claimedSchema, type Entry } from './journal/commands.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
+import type { RunEnd } from './run-result.ts';
 import { Slots } from './slots.ts';
+import { SlowSteps } from './slow-steps.ts';
 import { type Engagement, Spreading } from './spreading.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import { leaseMs, WorkerSession } from './worker-session.ts';
@@ -40,6 +45,7 @@ export class WorkflowWorker {
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
   readonly #turns: Turns;
+  readonly #slowSteps: SlowSteps;
   readonly #engagements = new WeakMap<Execution, Engagement>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
   #owned: OwnedRuns | undefined;
@@ -52,6 +58,7 @@ export class WorkflowWorker {
     const stopping = parts.stopping.signal;
     this.#parts = parts;
     this.#turns = new Turns(tools.clock);
+    this.#slowSteps = new SlowSteps(tools.clock, stopping);
     const spreading = new Spreading({
       tools,
       stopping,
@@ -68,7 +75,10 @@ export class WorkflowWorker {
       onBegin: () => {
         this.#owned = new OwnedRuns(tools, { execute: (assignment) => this.#execute(assignment) });
       },
-      onEnd: () => this.#owned?.stop(),
+      onEnd: () => {
+        this.#owned?.stop();
+        this.#owned = undefined;
+      },
     });
   }
 
@@ -86,6 +96,31 @@ export class WorkflowWorker {
       await retired;
     };
     return [definition.version, dispose];
+  }
+
+  /**
+   * Returns a function if a start of this workflow should claim its run. Pass it the answer. If none comes, the periodic
+   * check finds the run.
+   */
+  claim({ id, workflow, input }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
+    const { client, self: node } = this.#parts.tools;
+    const owned = this.#owned;
+    const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
+    if (owned === undefined || !isServed || !client.isKnownUpgraded) return undefined;
+    return (answer, trace) => {
+      const claimed = understood(claimedSchema, answer);
+      if (claimed === undefined) return;
+      // The token may be from a session that has ended.
+      if (owned !== this.#owned) return this.#owned?.look();
+      const [version, token, at, mark] = claimed;
+      const started: Entry = { kind: 'started', at, node, name: trace, value: input };
+      owned.adopt({ id, workflow, version, token, mark }, [started, { kind: 'taken', at, node }]);
+    };
+  }
+
+  /** See `Execution.whenEnded`. Returns undefined if this node does not execute the run. */
+  endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    return this.#owned?.executions.get(id)?.whenEnded(signal);
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
@@ -159,7 +194,7 @@ export class WorkflowWorker {
       void this.#decline(assignment);
       return undefined;
     }
-    const execution = new Execution({
+    const execution: Execution = new Execution({
       tools,
       id,
       workflow,
@@ -169,9 +204,12 @@ export class WorkflowWorker {
       context: this.#context,
       mark,
       turns: this.#turns,
+      slowSteps: this.#slowSteps,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
       code: (self, input) => definition.code(flowOver(self, version), input as never),
       childrenOf: (run) => this.#owned?.executions.get(run)?.children,
+      endOf: (run, signal) => this.endOf(run, signal),
+      onEnded: () => this.#owned?.forget(execution),
       startChild: (child, signal) => startChild(child, [id, token], signal),
       agreedNow: () => this.#session.agreedNow(),
     });

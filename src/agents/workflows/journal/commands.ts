@@ -106,6 +106,8 @@ export const journalCommands = v.variant('kind', [
     generated: flag,
     /** The parent may undo this child after it has ended. */
     undoable: flag,
+    /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
+    claim: flag,
   }),
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({
@@ -311,6 +313,8 @@ export const ownedSchema = v.strictObject({
   next: v.optional(integer),
 });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
+/** [version, token, agreed time, mark], if the sender of a `claim` has got the run. */
+export const claimedSchema = v.optional(v.strictTuple([integer, integer, v.number(), v.optional(integer)]));
 /** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 

@@ -34,6 +34,7 @@ function create(
 export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
   const { rows, runs, time } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
+  const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : runs.find(parentId);
   const known = runs.find(id);
@@ -45,6 +46,8 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     const isOwn = parent !== undefined && known.parent === parent.number;
     // An owner of an earlier release may have started it.
     if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
+    // The answer to the first claim may have been lost.
+    if (claimant !== undefined && known.owner === claimant) change.context.emit(nodeTopic(claimant), id);
     return done();
   }
   // The child would outlive a parent that has ended or is being undone.
@@ -61,8 +64,9 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
-  assign(change, run);
-  return done();
+  assign(change, run, { claimant });
+  if (claimant === undefined || run.owner !== claimant) return done();
+  return done([run.version, run.token, time, run.isMarked ? run.number : undefined]);
 }
 
 /**

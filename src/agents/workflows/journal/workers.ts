@@ -52,6 +52,8 @@ export interface Wishes {
   readonly last?: NodeId | undefined;
   /** This node is chosen if it serves the run. */
   readonly to?: NodeId | undefined;
+  /** This node wins a tie, and needs no event: it learns of the run from the answer to its command. */
+  readonly claimant?: NodeId | undefined;
 }
 
 export class Workers {
@@ -106,7 +108,7 @@ export class Workers {
   }
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
-  choose(run: Run, { last, to = run.holder }: Wishes): Choice | undefined {
+  choose(run: Run, { last, to = run.holder, claimant }: Wishes): Choice | undefined {
     const able = this.#candidatesFor(run.workflow).filter(({ worker }) => takesLarge(worker) || !run.isLarge);
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
@@ -114,7 +116,8 @@ export class Workers {
     for (const { worker, offers: offered } of able) {
       const offer = offered.find(([since, latest]) => version >= since && version <= latest);
       if (offer === undefined) continue;
-      const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : worker.load;
+      const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
+      const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
       best = { worker, version, keepMs: offer[2] };
       least = rank;
