@@ -15,6 +15,7 @@ import { encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Failures } from './progress.ts';
 import type { Slots } from './slots.ts';
+import { noteAfterMs } from './slow-steps.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export type Tries = Omit<StepOptions<never>, 'undo' | 'input'>;
@@ -158,6 +159,7 @@ export class Attempts {
     let waitMs = 0;
     for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
     if (earlier !== undefined) waitMs += earlier.at - agreedNow();
+    let isLimitShown = false;
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
       if (waitMs > 0) await pause(tools.clock, waitMs, needless.share());
       const tried = await this.#attempt(job, attempt, unwanted, needless);
@@ -167,11 +169,14 @@ export class Attempts {
       const limitedMs = limitedForMs(error);
       const counts = limitedMs === undefined && !lacksQuorum(error);
       if (counts && (attempt > retries || isHopeless(error))) return tried;
-      if (counts && this.#journal.isUpgraded) {
-        await this.#journal.write({ kind: 'retrying', call, name, tries: attempt, value });
-      }
       if (counts) attempt += 1;
       waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
+      // A spent budget may hold a step for weeks. One note says so, however often the step asks.
+      const showsLimit: boolean = limitedMs !== undefined && limitedMs >= noteAfterMs && !isLimitShown;
+      if ((counts || showsLimit) && this.#journal.isUpgraded) {
+        isLimitShown = showsLimit;
+        await this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value });
+      }
       await tried.left; // An attempt that timed out may still be running.
     }
   }

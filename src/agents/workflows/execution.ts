@@ -102,6 +102,7 @@ export class Execution {
   /** Set when they have stored it. */
   #ended: RunEnd | undefined;
   readonly #stall: Alarm;
+  readonly #beganAt: number;
   /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
   /** The same, or the later time at which the run got an owner after that. */
@@ -110,6 +111,7 @@ export class Execution {
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
+    this.#beganAt = parts.tools.clock.now();
     const over = this.#over;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
     const journal = new OwnJournal({
@@ -296,7 +298,11 @@ export class Execution {
     if (this.#isClosed) return;
     this.#isClosed = true;
     try {
-      this.#end = await last();
+      const end = await last();
+      // In a simulation, a loop that takes no time would keep the clock from ever moving.
+      const { clock } = this.#parts.tools;
+      if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
+      this.#end = end;
     } catch (error) {
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }

@@ -101,7 +101,8 @@ export class Jobs {
       return;
     }
     const key = step.options.key ?? this.keyOf(call, name);
-    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, tookMs }) => {
+    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, tookMs, note }) => {
+      note?.(); // In this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
       else void this.#writeOutcome(timed({ kind, value, tries, call, name }, tookMs));
@@ -116,7 +117,7 @@ export class Jobs {
     key: string,
     isUndo: boolean,
     unwanted: WideAbort,
-  ): Promise<Tried & { readonly tookMs: number | undefined }> {
+  ): Promise<Tried & { readonly tookMs: number | undefined; readonly note: (() => void) | undefined }> {
     const { attempts, journal, progress, trial } = this.#parts;
     const { slowSteps } = this.#run;
     const { clock } = this.#run.tools;
@@ -134,8 +135,9 @@ export class Jobs {
     try {
       const job = { options, call, key, name, run, isChild, isUndo, earlier, onBegin };
       const { kind, value, tries, error } = await attempts.try(job, unwanted);
-      if (shown !== undefined && slowSteps.forget(note)) note();
-      return { kind, value, tries, error, tookMs: journal.isUpgraded ? elapsedMs() : undefined };
+      const isDue = shown !== undefined && slowSteps.forget(note);
+      const tookMs = journal.isUpgraded ? elapsedMs() : undefined;
+      return { kind, value, tries, error, tookMs, note: isDue ? note : undefined };
     } finally {
       slowSteps.forget(note);
     }

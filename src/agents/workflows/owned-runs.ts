@@ -38,7 +38,7 @@ export class OwnedRuns {
   readonly #following: Following;
   /** The runs that events have named since the last read began. That read may bring one, as it was before. */
   readonly #named = new Set<string>();
-  /** All assignments up to this token have been read. */
+  /** All assignments up to this token are known. */
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
   /** During a read: the runs that were claimed or have ended since it began, with their tokens. It may not know that. */
@@ -67,10 +67,11 @@ export class OwnedRuns {
     this.executions.clear();
   }
 
-  /** Begins a run that came with the answer to its start, unless a read was faster. */
-  adopt(assignment: Assignment, entries: readonly Entry[]): void {
+  /** Begins a run that came with the answer to its start, unless a read was faster. `previous` is the token before it. */
+  adopt(assignment: Assignment, previous: number, entries: readonly Entry[]): void {
     const { id, token } = assignment;
     if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
+    if (previous <= this.#highest) this.#highest = token;
     this.#newer?.set(id, token);
     this.#begin(assignment, entries);
   }

@@ -19,7 +19,10 @@ export interface WorkflowStep {
   readonly kind: 'step' | 'sleep' | 'event' | 'approval' | 'child';
   /** The name of the step, event or approval, or the workflow of the child. */
   readonly name: string;
-  /** `withdrawn`: it lost a race, or was still open when the run ended or began to be undone. */
+  /**
+   * `retrying`: an attempt has failed, or a rate limit or budget holds the step back; `error` says which. `withdrawn`: it
+   * lost a race, or was still open when the run ended or began to be undone.
+   */
   readonly state: 'running' | 'retrying' | 'waiting' | 'done' | 'failed' | 'withdrawn' | 'undone' | 'notUndone';
   /** Milliseconds since 1970. */
   readonly startedAt: number;

@@ -112,9 +112,9 @@ export class WorkflowWorker {
       if (claimed === undefined) return;
       // The token may be from a session that has ended.
       if (owned !== this.#owned) return this.#owned?.look();
-      const [version, token, at, mark] = claimed;
+      const [version, token, previous, at, mark] = claimed;
       const started: Entry = { kind: 'started', at, node, name: trace, value: input };
-      owned.adopt({ id, workflow, version, token, mark }, [started, { kind: 'taken', at, node }]);
+      owned.adopt({ id, workflow, version, token, mark }, previous, [started, { kind: 'taken', at, node }]);
     };
   }
 

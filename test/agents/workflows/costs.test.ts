@@ -1,5 +1,5 @@
 /** What a run costs in messages, and that the shortcuts for a run of the starting node lose nothing. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
@@ -38,7 +38,7 @@ async function worker(shared = new SharedOrder([new JournalReducer()])) {
     }) as typeof subscribe,
   });
   const workflows = new MeshWorkflows(tools);
-  const step = (flow: Flow) => flow.step('step', ({ key }) => keys.push(key));
+  const step = (flow: Flow) => flow.step('step', ({ key }) => keys.push(key), { input: 'shown' });
   workflows.define('three', async (flow) => [await step(flow), await step(flow), await step(flow)].length);
   workflows.define('parent', (flow) => flow.child('three'));
   workflows.define('waits', async (flow) => (await step(flow)) && flow.event('go'));
@@ -59,6 +59,15 @@ describe('a run that its starter executes', () => {
     const { workflows, log } = await worker();
     expect(await (await workflows.start('three')).result()).toBe(3);
     expect(log).toEqual(['journal.start', ...appends(4)]);
+  });
+
+  it('makes no signal and sets no timer for a step that needs none', async () => {
+    const { shared, workflows } = await worker();
+    await (await workflows.start('three')).result();
+    using signals = vi.spyOn(AbortController.prototype, 'signal', 'get');
+    using timers = vi.spyOn(shared.clock, 'after');
+    await (await workflows.start('three')).result();
+    expect([signals.mock.calls.length, timers.mock.calls.length]).toEqual([0, 0]);
   });
 
   it('needs no read for a child either', async () => {
@@ -125,6 +134,28 @@ describe('a run that its starter executes', () => {
     listed();
     await shared.clock.advance(5_000);
     expect(keys).toHaveLength(3);
+  });
+
+  it('hears at once of a cancellation that overtakes the answer to its start', async () => {
+    const { workflows, hold } = await worker();
+    const [started, listed] = [hold('journal.start'), hold('journal.owned')];
+    const starting = workflows.start('waits', 0, { id: 'a' });
+    await settle();
+    await workflows.get('a').cancel();
+    started();
+    const run = await starting;
+    listed();
+    await expect(run.result()).rejects.toMatchObject({ data: { state: 'cancelled' } });
+  });
+
+  it('does not hide a run that the node was given just before', async () => {
+    const { shared, workflows, keys, hold } = await worker();
+    const other = new MeshWorkflows(shared.node());
+    const listed = hold('journal.owned');
+    for (const starter of [other, other, workflows]) await starter.start('three');
+    listed();
+    await shared.clock.advance(10);
+    expect(keys).toHaveLength(9);
   });
 
   it('gives its result only when that is stored', async () => {

@@ -78,11 +78,11 @@ it('an execution keeps no result that the code has let go', async () => {
   const shared = new SharedOrder([new JournalReducer()]);
   const tools = shared.node();
   const seen: WeakRef<object>[] = [];
-  const repeat = tools.client.repeat.bind(tools.client);
-  tools.client.repeat = (command, options) => {
+  const submit = tools.client.submit.bind(tools.client);
+  tools.client.submit = (command, options) => {
     const [{ value } = {}] = (command['entries'] ?? []) as { value?: Uint8Array }[];
     if (value !== undefined) seen.push(new WeakRef(value));
-    return repeat(command, options);
+    return submit(command, options);
   };
   const workflows = new MeshWorkflows(tools);
   const { start } = workflows.define('work', async (flow) => {

@@ -206,7 +206,7 @@ it('a cancellation that overtakes the news of its run is heard at once', async (
   const shared = new SharedOrder([new JournalReducer()]);
   const tools = shared.node();
   const workflows = new MeshWorkflows(tools);
-  const { start } = workflows.define('work', (flow) => flow.sleep(60_000));
+  workflows.define('work', (flow) => flow.sleep(60_000));
   await settle();
   const query = tools.client.query.bind(tools.client);
   vi.spyOn(tools.client, 'query').mockImplementationOnce(async (asked, options) => {
@@ -215,7 +215,7 @@ it('a cancellation that overtakes the news of its run is heard at once', async (
     return answer;
   });
   // No time passes, so there is no poll.
-  const run = await start(undefined, { id: 'late' });
+  const run = await new MeshWorkflows(shared.node()).start('work', undefined, { id: 'late' });
   await expect(run.result()).rejects.toMatchObject({ data: { state: 'cancelled' } });
   await workflows.stop();
 });
@@ -224,12 +224,12 @@ it('a run goes on after a validator has refused what it did, and does nothing tw
   const shared = new SharedOrder([new JournalReducer()]);
   const errors: unknown[] = [];
   const tools = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
-  const repeat = tools.client.repeat.bind(tools.client);
+  const submit = tools.client.submit.bind(tools.client);
   let refusals = 2;
-  vi.spyOn(tools.client, 'repeat').mockImplementation(async (command, options) =>
+  vi.spyOn(tools.client, 'submit').mockImplementation(async (command, options) =>
     command.kind === 'journal.append' && refusals-- > 0
       ? { ok: false, code: 'VALIDATOR_FAILED', data: {} }
-      : repeat(command, options),
+      : submit(command, options),
   );
   const workflows = new MeshWorkflows(tools);
   let begun = 0;

@@ -50,7 +50,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
 }
 
 export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
-  return { node, epoch, turn, floor, name: undefined, until: 0, load: 0 };
+  return { node, epoch, turn, floor, name: undefined, until: 0, load: 0, latest: 0 };
 }
 
 const lastTokenOf = (rows: RowReader, node: NodeId): number =>

@@ -39,6 +39,7 @@ export function cancelChildren({ rows, chores }: Change, run: Run): void {
 /** Does a portion of the chores, parents before their children. */
 export function doChores(change: Change): void {
   const { chores, context, time } = change;
+  if (chores.size === 0) return;
   const budget = { left: maxRunsAtOnce * childCost };
   for (const run of chores) {
     const isDone = copySome(change, run, budget) && cancelSome(change, run, budget) && dropSome(change, run, budget);

@@ -48,6 +48,7 @@ const written = v.variant('kind', [
     tries: v.optional(whole(1)),
     tookMs,
   }),
+  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
   /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
   v.strictObject({ kind: v.literal('waits'), call, name: label, value, timeoutMs: v.optional(whole(0, 2 ** 48)) }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
@@ -73,7 +74,6 @@ const written = v.variant('kind', [
    * should get the run back.
    */
   v.strictObject({ kind: v.literal('refused'), value, holds: v.optional(v.literal(true)) }),
-  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
 ]);
 export type Written = v.InferOutput<typeof written>;
 /** The entries with which a run is undone, released or ended. There is always room for them. */
@@ -93,7 +93,14 @@ export type Control = (typeof controls)[number];
 /** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
 const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
 
+/** The most frequent come first, because they are tried in order. */
 export const journalCommands = v.variant('kind', [
+  v.strictObject({
+    kind: v.literal('journal.append'),
+    id: name,
+    token: whole(1),
+    entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
+  }),
   v.strictObject({
     kind: v.literal('journal.start'),
     id: name,
@@ -139,12 +146,6 @@ export const journalCommands = v.variant('kind', [
     slots: whole(1),
   }),
   v.strictObject({ kind: v.literal('journal.leave') }),
-  v.strictObject({
-    kind: v.literal('journal.append'),
-    id: name,
-    token: whole(1),
-    entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
-  }),
   v.strictObject({
     kind: v.literal('journal.tell'),
     id: name,
@@ -313,8 +314,8 @@ export const ownedSchema = v.strictObject({
   next: v.optional(integer),
 });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
-/** [version, token, agreed time, mark], if the sender of a `claim` has got the run. */
-export const claimedSchema = v.optional(v.strictTuple([integer, integer, v.number(), v.optional(integer)]));
+/** [version, token, the node's token before it, agreed time, mark], if the sender of a `claim` has got the run. */
+export const claimedSchema = v.optional(v.strictTuple([integer, integer, integer, v.number(), v.optional(integer)]));
 /** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 

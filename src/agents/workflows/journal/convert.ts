@@ -41,7 +41,7 @@ export function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<
     for (const signal of signals) buffer(rows, run, signal);
     if (parent !== undefined) rows.put(children, [parent, part.child, number], true, payerOf(run));
     const worker = owner === undefined ? undefined : workers.get(owner);
-    if (worker !== undefined) worker.load += 1;
+    if (worker !== undefined) Object.assign(worker, { load: worker.load + 1, latest: Math.max(worker.latest, token) });
     if (run.ended === undefined) continue;
     run.waiting = 0;
     run.spoiled = 0; // Format 5 has dropped the results.

@@ -27,8 +27,9 @@ export function add(rows: Rows, run: Run, entry: WholeEntry & { readonly timeout
   const payer = payerOf(run, node);
   const isApart = value !== undefined && !isShort(value) && isResult(kind, name);
   if (isApart) rows.put(results, [number, part.result, index], value, payer);
-  const stored = [kind, at, node, name, call, isApart ? valueBytes(value) : value, tries] as const;
-  rows.put(entries, [number, part.entry, index], tookMs === undefined ? stored : [...stored, tookMs], payer);
+  const writer = node === run.starter ? undefined : node;
+  const stored = isApart ? valueBytes(value) : value;
+  rows.put(entries, [number, part.entry, index], [kind, at, writer, name, call, stored, tries, tookMs], payer);
   run.length += 1;
   if (isNote(entry)) {
     run.notes += 1;
@@ -112,8 +113,12 @@ export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
 }
 
 /** Returns an entry that exists. */
-export function entryAt(rows: RowReader, { number }: Run, index: number): WholeEntry {
-  const [kind, at, node, name, call, stored, tries] = rows.get(entries, [number, part.entry, index]) as StoredEntry;
+export function entryAt(rows: RowReader, { number, starter }: Run, index: number): WholeEntry {
+  const [kind, at, node = starter, name, call, stored, tries] = rows.get(entries, [
+    number,
+    part.entry,
+    index,
+  ]) as StoredEntry;
   const value = typeof stored === 'number' ? rows.get(results, [number, part.result, index]) : stored;
   return { kind, at, node, name, call, value, tries };
 }

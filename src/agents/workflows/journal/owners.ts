@@ -32,6 +32,7 @@ export function assign(change: Change, run: Run, wishes: Wishes = {}): void {
   run.version = version;
   run.keepMs = keepMs;
   run.token = context.nextToken();
+  worker.latest = run.token;
   addMove(change, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
   if (worker.node === wishes.claimant) return; // The run is new, so nobody watches it yet.
   context.emit(nodeTopic(worker.node), run.id);

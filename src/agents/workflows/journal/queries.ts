@@ -82,14 +82,14 @@ function firstWaits(rows: RowReader, run: Run): readonly (readonly [index: numbe
 type Reading = JournalQuery & { kind: 'journal.read' | 'journal.outline' };
 
 function pageOfEntries(rows: RowReader, run: Run, query: Reading): Value {
-  const { number, length, ended } = run;
+  const { number, length, ended, starter } = run;
   const { details, last = length } = query;
   const isOutline = query.kind === 'journal.outline';
   const from = Math.max(query.after ?? 0, length - last);
   const page: Value[] = [];
   let room = maxPageBytes;
   const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, from] });
-  for (const [[, , index], [kind, at, node, name, call, stored, tries, tookMs]] of left) {
+  for (const [[, , index], [kind, at, node = starter, name, call, stored, tries, tookMs]] of left) {
     let value = !details && ended !== undefined && isResult(kind, name) ? undefined : stored;
     if (typeof value === 'number' && !isOutline) value = rows.get(results, [number, part.result, index]);
     room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
@@ -162,12 +162,15 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
   const runs: Value[] = [];
   let room = maxPageBytes;
   for (const [[, token], number] of rows.range(owned, [node], { after: [node, Math.max(after, floor)] })) {
-    const { id, workflow, version, length, isMarked } = readRun(rows, number) as Run;
+    const run = readRun(rows, number) as Run;
+    const { id, workflow, version, length, isMarked } = run;
     const listed: Value[] = [id, workflow, version, token, length];
     room -= Buffer.byteLength(id) + Buffer.byteLength(workflow);
     // It is started and taken.
     if (token > known && length === 2) {
-      const first = [0, 1].map((index) => rows.get(entries, [number, part.entry, index]));
+      const first = [0, 1]
+        .map((index) => entryAt(rows, run, index))
+        .map(({ kind, at, node: writer, name, value }) => [kind, at, writer, name, undefined, value, undefined]);
       listed.push(first);
       room -= encodeValue(first).length;
     }

@@ -166,7 +166,7 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries }: 
     if (entry.kind === 'refused') refuse(change, node, run, entry);
     else if (entry.kind === 'left') handOver(change, run, 'left', entry.to);
     else if (entry.kind === 'continued') continueAsNew(change, run, entry);
-    else add(rows, run, { ...entry, at: time, node });
+    else add(rows, run, { at: time, node, ...entry });
     if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
     else if (entry.kind === 'failing') cancelChildren(change, run);
     else if (entry.kind === 'ended') end(change, run);

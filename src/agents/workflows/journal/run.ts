@@ -99,7 +99,6 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   id: given.id,
   workflow: given.workflow,
   starter: given.starter,
-  parent: given.parent,
   startedAt: given.startedAt,
   version: 0,
   token: 0,
@@ -110,6 +109,12 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   taken: undefined,
   settled: 0,
   inOrder: 0,
+  isGenerated: false,
+  ended: undefined,
+  expiresAt: undefined,
+  keepMs: undefined,
+  parent: given.parent,
+  notes: 0,
   waiting: 0,
   signalled: 0,
   isPaused: false,
@@ -119,13 +124,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   undoing: undefined,
   undoneBy: undefined,
   cancelledUpTo: undefined,
-  ended: undefined,
-  keepMs: undefined,
-  expiresAt: undefined,
   isOverdue: false,
   isForgotten: false,
-  notes: 0,
-  isGenerated: false,
   isReused: false,
   isMarked: false,
   isUndoable: false,
@@ -147,30 +147,43 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
 // Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
 
 // biome-ignore format: a table
-export const packRun = (run: Run): readonly Value[] => [
-  run.id, run.workflow, run.starter, run.parent, run.startedAt, run.version, run.token,
-  run.owner, run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder,
-  run.waiting, run.signalled, run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing,
-  run.undoneBy, run.cancelledUpTo, run.ended, run.keepMs, run.expiresAt, run.isOverdue, run.isForgotten,
-  run.notes, run.isGenerated, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
+const fieldsOf = (run: Run): Value[] => [
+  run.id, run.workflow, run.starter, run.startedAt, run.version, run.token, run.owner === run.starter || run.owner,
+  run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder, run.isGenerated,
+  run.ended, run.expiresAt, run.keepMs, run.parent, run.notes, run.waiting, run.signalled,
+  run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing, run.undoneBy, run.cancelledUpTo,
+  run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt,
 ];
 
+/** The fields before `ended`. They are always stored. */
+const usualFields = 14;
+
+/** Each step writes this row. So it ends with its last field that is set, and most runs set none of the later ones. */
+export function packRun(run: Run): readonly Value[] {
+  const fields = fieldsOf(run);
+  let { length } = fields;
+  while (length > usualFields && fields[length - 1] === unset[length - 1]) length -= 1;
+  return fields.slice(0, length);
+}
+
 // biome-ignore format: a table
 export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   number,
-  id: at[0], workflow: at[1], starter: at[2], parent: at[3], startedAt: at[4],
-  version: at[5], token: at[6], owner: at[7], length: at[8], lastAt: at[9],
-  runningSince: at[10], taken: at[11], settled: at[12], inOrder: at[13], waiting: at[14],
-  signalled: at[15], isPaused: at[16], isLarge: at[17], refusal: at[18], holder: at[19],
-  undoing: at[20], undoneBy: at[21], cancelledUpTo: at[22], ended: at[23], keepMs: at[24],
-  expiresAt: at[25], isOverdue: at[26], isForgotten: at[27], notes: at[28], isGenerated: at[29],
-  isReused: at[30], isMarked: at[31], isUndoable: at[32], continued: at[33], firstInput: at[34],
-  mailbox: at[35], returned: at[36], spoiled: at[37], source: at[38], rerunOf: at[39],
-  reused: at[40], copying: at[41], rerunAs: at[42], copiers: at[43], hasDiverged: at[44],
+  id: at[0], workflow: at[1], starter: at[2], startedAt: at[3], version: at[4],
+  token: at[5], owner: at[6] === true ? at[2] : at[6], length: at[7], lastAt: at[8], runningSince: at[9],
+  taken: at[10], settled: at[11], inOrder: at[12], isGenerated: at[13], ended: at[14],
+  expiresAt: at[15], keepMs: at[16], parent: at[17], notes: at[18] ?? 0, waiting: at[19] ?? 0,
+  signalled: at[20] ?? 0, isPaused: at[21] ?? false, isLarge: at[22] ?? false, refusal: at[23], holder: at[24],
+  undoing: at[25], undoneBy: at[26], cancelledUpTo: at[27], isOverdue: at[28] ?? false, isForgotten: at[29] ?? false,
+  isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
+  firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
+  reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45],
 }) as Run;
+
+const unset = fieldsOf(unpackRun(0, []));
 
 export function readRun(rows: RowReader, number: number): Run | undefined {
   const stored = rows.get(heads, [number, part.head]);

@@ -24,7 +24,7 @@ function create(
   { runs, rows, context, time }: Change,
   given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
 ): Run {
-  const run = newRun({ ...given, number: context.nextToken(), startedAt: time });
+  const run = newRun({ number: context.nextToken(), startedAt: time, ...given });
   run.isGenerated = given.isGenerated;
   run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, given.id);
   runs.add(run);
@@ -64,9 +64,10 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
-  return done([run.version, run.token, time, run.isMarked ? run.number : undefined]);
+  return done([run.version, run.token, previous, time, run.isMarked ? run.number : undefined]);
 }
 
 /**

@@ -28,12 +28,13 @@ const ofRuns = 'journal.run';
 export type StoredEntry = readonly [
   kind: EntryKind,
   at: number,
-  node: string,
+  /** Undefined for the node that started the run. An id would be half of the row. */
+  node: string | undefined,
   name: string | undefined,
   call: number | undefined,
   value: Uint8Array | number | undefined,
   tries: number | undefined,
-  tookMs?: number,
+  tookMs: number | undefined,
 ];
 
 /** All parts of all runs. */

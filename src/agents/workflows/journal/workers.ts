@@ -17,17 +17,19 @@ export interface Worker {
   until: number;
   /** How many runs it owns in this session. */
   load: number;
+  /** The token of the last run that it was given. */
+  latest: number;
 }
 
-type Stored = readonly [number, number, number, string | undefined, number, number];
+type Stored = readonly [number, number, number, string | undefined, number, number, number];
 
-const pack = (it: Worker): Stored => [it.epoch, it.turn, it.floor, it.name, it.until, it.load];
+const pack = (it: Worker): Stored => [it.epoch, it.turn, it.floor, it.name, it.until, it.load, it.latest];
 
 export function readWorker(rows: RowReader, node: NodeId): Worker | undefined {
   const stored = rows.get(workers, [node]) as Stored | undefined;
   if (stored === undefined) return undefined;
-  const [epoch, turn, floor, name, until, load] = stored;
-  return { node, epoch, turn, floor, name, until, load };
+  const [epoch, turn, floor, name, until, load, latest] = stored;
+  return { node, epoch, turn, floor, name, until, load, latest };
 }
 
 /** Returns whether a node knows format 6. */

@@ -74,6 +74,7 @@ export const saidInFormat6 = fc.oneof(
     }),
   },
   fc.record({ kind: fc.constant('child'), which: fc.nat(4), id, workflow, input: value, undoable: fc.constant(true) }),
+  fc.record({ kind: fc.constant('journal.start'), id, workflow, input: value, claim: fc.constant(true) }),
   fc.record({ kind: fc.constant('journal.tell'), id, what: fc.constant('undo') }),
   fc.record({ kind: fc.constant('journal.rerun'), id, as: id, reused: fc.nat(4) }),
   fc.record({ kind: fc.constant('journal.delete'), id }),

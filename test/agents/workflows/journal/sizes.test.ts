@@ -56,6 +56,25 @@ function counted(): Journals {
 
 afterEach(() => expect(mostRows).toBeLessThan(1_200));
 
+it('a short run touches few rows, and fills few bytes', () => {
+  const journals = counted();
+  journals.say(0, attend({ session: [1, firstTurn] }));
+  const touchedBy = (command: Value): number => {
+    mostRows = 0;
+    expect(journals.say(0, command)).toHaveLength(1);
+    return mostRows;
+  };
+  const before = journals.usage.bytes;
+  const started = touchedBy(start('a', { generated: true, claim: true }));
+  const token = journals.owned(0)[0]?.[3];
+  const steps = numbers(3).map((call) => ({ kind: 'done', call, name: 'step', value: input, tries: 1, tookMs: 0 }));
+  const appended = [...steps, { kind: 'ended', name: 'done', value: input }].map((entry) =>
+    touchedBy({ kind: 'journal.append', id: 'a', token, entries: [entry] }),
+  );
+  expect([started, ...appended]).toEqual([12, 4, 4, 4, 10]);
+  expect(journals.usage.bytes - before).toBeLessThan(500);
+});
+
 describe('many runs', { tags: ['large'] }, () => {
   it('go to a node that comes, and from one that is lost to the others', () => {
     const journals = counted();

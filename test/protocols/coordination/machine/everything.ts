@@ -387,6 +387,7 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     { id: name, workflow: name, input: stored },
     maybe('parent', fc.tuple(name, fc.integer({ min: 1, max: 60 }))),
   ),
+  make('journal.start', { id: name, workflow: name, input: stored, claim: fc.constant(true) }),
   make('journal.attend', {
     session: fc.tuple(whole(2), whole(2)),
     leaseMs: ms,
