@@ -343,6 +343,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['stored answers of a task', 'maxQuestions', 'deletedPart'],
     ['the same, if asked without `position`', 'maxWordedQuestions', 'deletedPart'],
     ['dependencies of a task', 'maxAfter'],
+    ['tasks that one exchange finishes, or takes', 'maxExchanged'],
     ['lease of a task, default', 'defaultLeaseMs', 'Taker'],
     ['a task that is done or cancelled is kept for, by default', 'defaultKeepDoneMs', 'deletedPart'],
     ['an open task without any activity fails after', 'keepOpenMs'],

@@ -78,7 +78,7 @@ export function underLease<T>(
 }
 
 /** Renewals per lease period; twice as many while unanswered. So a renewal may take six tenths of the lease. */
-const renewals = 4;
+export const renewals = 4;
 
 export interface KeptLeaseParts {
   readonly tools: Pick<CoordinationTools, 'clock' | 'onError'>;

@@ -439,6 +439,10 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     ...{ queue: name, id, fits: fc.constant([]), leaseMs: ms, waitMs: ms, epoch: whole(2) },
     full: fc.constant(true),
   }),
+  make('tasks.exchange', {
+    ...{ queue: name, id, fits: fc.constant([]), leaseMs: ms, epoch: whole(2), count: whole(3) },
+    ended: fc.array(fc.tuple(name, fc.integer({ min: 1, max: 50 }), stored), { maxLength: 2 }),
+  }),
   make('tasks.pause', { queue: name, paused: fc.constantFrom(true, false, false) }),
   make(
     'tasks.limit',

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
 import { decodeInert } from '../../../../base/encoding/same-value.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
 import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
@@ -26,6 +27,8 @@ export const maxBackoffMs = 3_600_000;
 export const maxPauseMs = 31 * 86_400_000;
 /** Maximum number of criteria that one `take` can list as met by its agent. */
 export const maxFits = 32;
+/** Maximum number of tasks that one exchange finishes, and that it takes. */
+export const maxExchanged = 64;
 /** Longest time that a worker stays in the wait list without repeating its `take`. */
 export const maxWaitMs = 60_000;
 /** Default retention of done or cancelled tasks, and of failed tasks, in milliseconds. */
@@ -110,6 +113,19 @@ const id = v.pipe(v.string(), v.length(32));
 /** Fields that identify a task and prove that the sender holds it. */
 const held = { queue, key, token: whole(1) };
 
+/** Fields that describe a worker that wants tasks. */
+const taker = {
+  queue,
+  id,
+  agent: v.optional(name),
+  /** The criteria of ready tasks that the agent meets. */
+  fits: v.pipe(v.array(criteria), v.maxLength(maxFits)),
+  leaseMs: whole(minLeaseMs, maxLeaseMs),
+  /** Increases each time the node starts. Tasks that the node held in earlier epochs return to their queues. */
+  epoch: whole(),
+  keep: v.optional(keep),
+};
+
 /** In the order of deletion: deleting a failed task cancels its dependents, which frees the done tasks that they need. */
 export const endedStates = ['failed', 'cancelled', 'done'] as const;
 
@@ -118,22 +134,21 @@ export const taskCommands = v.variant('kind', [
   /** Idempotent: repeating it with the same id returns the same task and renews its lease. */
   v.strictObject({
     kind: v.literal('tasks.take'),
-    queue,
-    id,
-    agent: v.optional(name),
-    /** The criteria of ready tasks that the agent meets. */
-    fits: v.pipe(v.array(criteria), v.maxLength(maxFits)),
-    leaseMs: whole(minLeaseMs, maxLeaseMs),
+    ...taker,
     /** How long to stay in the wait list. With 0 the worker does not wait. */
     waitMs: whole(0, maxWaitMs),
-    /** Increases each time the node starts. Tasks that the node held in earlier epochs return to their queues. */
-    epoch: whole(),
-    keep: v.optional(keep),
     /** Also promises to say when a suspect task begins. */
     full,
   }),
-  /** Removes the worker from the wait list, and releases any task assigned to it in the meantime. */
-  v.strictObject({ kind: v.literal('tasks.leave'), queue, id }),
+  /** Finishes tasks, and takes up to `count` under one id. Idempotent like both. Answered with `exchangeReply`. */
+  v.strictObject({
+    kind: v.literal('tasks.exchange'),
+    ...taker,
+    ended: v.pipe(v.array(v.strictTuple([key, held.token, storedValue])), v.maxLength(maxExchanged)),
+    count: whole(0, maxExchanged),
+  }),
+  /** Removes the worker from the wait list, and releases its tasks. With `token`, only that one. */
+  v.strictObject({ kind: v.literal('tasks.leave'), queue, id, token: v.optional(held.token) }),
   v.strictObject({
     kind: v.literal('tasks.renew'),
     ...held,
@@ -276,6 +291,23 @@ export const taskRecord = v.strictObject({
   position,
 });
 export type TaskRecord = v.InferOutput<typeof taskRecord>;
+
+/** What a worker needs of a task. Most tasks have none of the fields in the last item. */
+const takenTask = v.strictTuple([
+  v.string(),
+  v.number(),
+  bytes(),
+  knownNode,
+  v.optional(v.partial(v.pick(taskRecord, ['failures', 'losses', 'maxLosses', 'trace', 'group', 'position', 'note']))),
+]);
+export type TakenTask =
+  v.InferInput<typeof takenTask> | [key: string, token: number, input: Uint8Array, addedBy: NodeId];
+
+/**
+ * For each of the first ended tasks, why it was lost, or undefined if it is finished. The others were left alone. Then
+ * the key, token, input and adder of each task that was taken.
+ */
+export const exchangeReply = v.strictTuple([v.array(v.optional(v.string())), v.array(takenTask)]);
 
 export const taskPage = v.strictObject({ tasks: v.array(taskRecord), next: v.optional(whole()) });
 

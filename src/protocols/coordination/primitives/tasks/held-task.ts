@@ -13,13 +13,13 @@ import type { Value } from '../../../../base/value.ts';
 import { decodeStored, understood } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
-import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
+import { grantLost, isLossReason, isOver, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
+import { isSuspect } from '../../client/suspects.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes } from '../../machine/shapes.ts';
-import { askReply, changesOf, maxNoteBytes, maxTextLength, type TaskRecord } from './commands.ts';
+import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
 import { failureOf, isLossOf } from './failure.ts';
 import { askAgainMs, decodeIfSmall, inFull, isAbout, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
@@ -31,10 +31,23 @@ const giveBackMs = 1_000;
 /** How long a worker tries to fetch a large input before the attempt fails, in milliseconds. */
 const fetchMs = 60_000;
 
+/** What a worker needs of a task. */
+export type TakenRecord = Pick<TaskRecord, 'key' | 'token' | 'input' | 'addedBy'> & NonNullable<TakenTask[4]>;
+
+/** The pool that runs a task. It must call `keep` when the first renewal is due. */
+export interface Slots {
+  /** Sends a result with the next exchange. If this gives undefined, now or later, the task must send it itself. */
+  carry(task: HeldTask, result: Uint8Array): Promise<Answer | undefined> | undefined;
+  onLost(task: HeldTask): void;
+}
+
+/** The same for all tasks that were taken together. */
 export interface HeldTaskParts {
   readonly tools: CoordinationTools;
   readonly queue: string;
-  readonly record: TaskRecord;
+  /** The worker's id. */
+  readonly id: string;
+  readonly slots: Slots | undefined;
   readonly lease: Lease;
   readonly leaseMs: number;
   /** Whether the record has the fields of format 6. */
@@ -76,38 +89,42 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly trace: TraceContext | undefined;
   readonly #activity: Activity | undefined;
   readonly #parts: HeldTaskParts;
-  readonly #lease: KeptLease;
-  readonly #lost = new AbortController();
-  /** Resolves with a function that builds the command that ends the task, if there is one. The first decision wins. */
-  readonly #decision = Promise.withResolvers<() => Sent | undefined>();
+  readonly #record: TakenRecord;
+  /** Made when they are first needed. Most tasks end before that. */
+  #lease: KeptLease | undefined;
+  #lost: AbortController | undefined;
+  #over: PromiseWithResolvers<void> | undefined;
+  #isOver = false;
+  #isHandedOver = false;
+  /** Builds the command that ends the task, if there is one. The first decision wins. */
+  #decision: (() => Sent | undefined) | undefined;
+  #onDecision: (() => void) | undefined;
   #ending: Promise<void> | undefined;
-  readonly #sent = Promise.withResolvers<void>();
-  /** Resolves when the command that ends the task has been sent, unless a large result must go first. */
-  readonly sent = this.#sent.promise;
   /** Why the result could not be stored, so that the attempt failed instead. */
   #unfit: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
-  #asked: Promise<unknown> = Promise.resolve();
+  #asked: Promise<unknown> | undefined;
   /** The position of the first stored answer that this worker has not used. */
   #position: number;
   #isFull: boolean;
   readonly #trial: Trial | undefined;
 
-  constructor(parts: HeldTaskParts) {
-    const { tools, record, lease, leaseMs } = parts;
+  constructor(parts: HeldTaskParts, record: TakenRecord) {
+    const { tools } = parts;
     this.#parts = parts;
+    this.#record = record;
     this.key = record.key;
     this.input = decodeIfSmall(record.input);
     this.group = record.group || undefined;
     this.#position = record.position ?? 0;
     this.#isFull = parts.isFull;
-    if (record.holder?.knows === false)
+    if (parts.isFull && isSuspect(record.losses ?? 0, record.maxLosses))
       this.#trial = new Trial(tools, record, (begun) =>
         this.#submit(this.#command('renew', { begun }), this.#patiently),
       );
     this.isPrepared = referenceIn(record.input) === undefined && this.#trial === undefined;
     this.note = record.note && decodeStored(record.note);
-    this.failures = record.failures;
+    this.failures = record.failures ?? 0;
     this.addedBy = record.addedBy;
     this.token = record.token;
     const addedIn = record.trace === undefined ? undefined : { traceparent: record.trace };
@@ -115,11 +132,30 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       workOn(parts.queue, 'process', { 'messaging.message.id': record.key }, addedIn),
     );
     this.trace = this.#activity?.trace ?? addedIn;
-    this.#lease = new KeptLease({
+    if (parts.slots === undefined) this.keep();
+  }
+
+  /** When the lease began, on the monotonic clock. */
+  get takenAt(): number {
+    return this.#parts.lease.beganAt;
+  }
+
+  /** Resolves when the task has ended or is lost. */
+  get over(): Promise<void> | undefined {
+    if (this.#isOver) return undefined;
+    this.#over ??= Promise.withResolvers();
+    return this.#over.promise;
+  }
+
+  /** Renews the lease from now on. */
+  keep(): void {
+    if (this.#isOver) return;
+    const { tools, lease, leaseMs } = this.#parts;
+    this.#lease ??= new KeptLease({
       tools,
       lease,
       leaseMs,
-      what: `task '${record.key}'`,
+      what: `task '${this.key}'`,
       renew: async (options) => {
         const answer = await tools.client.submit(this.#command('renew'), options);
         return answer.ok ? undefined : reasonOf(answer);
@@ -137,12 +173,12 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, isPatient: true };
     try {
       if (this.#trial === undefined || (await this.#trial.begin(patiently.signal))) {
-        const { input } = this.#parts.record;
+        const { input } = this.#record;
         this.input = await client.retry((within) => client.loadValue<Input>(input, within), patiently);
         signal.throwIfAborted();
         if (!this.signal.aborted) return true;
       } else {
-        this.#decision.resolve(() => this.#command('giveBack', { aside: true }));
+        this.#decide(() => this.#command('giveBack', { aside: true }));
         await this.#end().catch((failed: unknown) => this.#report(failed, 'giving back'));
       }
     } catch (error) {
@@ -161,8 +197,14 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   get signal(): AbortSignal {
-    this.#lease.check();
-    return this.#lost.signal;
+    if (this.#lease === undefined && isOver(this.#parts.lease, this.#parts.tools.clock)) this.keep();
+    this.#lease?.check();
+    return this.#loss.signal;
+  }
+
+  get #loss(): AbortController {
+    this.#lost ??= new AbortController();
+    return this.#lost;
   }
 
   readonly progress = neverUnhandled(async (note: Value): Promise<void> => {
@@ -174,9 +216,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       try {
         // Encoded at once, because the caller may change the value afterwards.
         const bytes = encodeLarge('The result of a task', value);
-        this.#decision.resolve(() => this.#command('finish', { result: bytes }));
+        this.#decide(() => this.#command('finish', { result: bytes }));
       } catch (error) {
-        this.#decision.resolve(() => {
+        this.#decide(() => {
           this.#unfit = error;
           return this.#failure(error, false); // A retry would produce an equally invalid result.
         });
@@ -185,7 +227,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     if (this.#ending !== undefined) ignorePromise(result);
     else if (!isThenable(result)) succeed(result);
     // Until the promise settles, `fail` and `giveBack` can still decide. The promise may be waiting for them.
-    else Promise.resolve(result).then(succeed, (error: unknown) => this.#decision.resolve(() => this.#failure(error)));
+    else Promise.resolve(result).then(succeed, (error: unknown) => this.#decide(() => this.#failure(error)));
     const isFirst = this.#ending === undefined;
     const finished = this.#end().then(() => {
       if (isFirst && this.#unfit !== undefined) throw this.#unfit;
@@ -194,8 +236,14 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     return finished;
   }
 
+  /** Like `finish`, for a handler that has returned. Its slot may go to another task with the same command. */
+  handOver(result: Result): Promise<void> {
+    this.#isHandedOver = true;
+    return this.finish(result);
+  }
+
   fail(error: unknown, { retry = true }: { readonly retry?: boolean } = {}): Promise<void> {
-    this.#decision.resolve(() => this.#failure(error, retry));
+    this.#decide(() => this.#failure(error, retry));
     return this.#end();
   }
 
@@ -204,14 +252,14 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       ...(note !== undefined && this.#noted(note)),
       ...(options?.lost === true && this.#isFull && { lost: true }),
     });
-    this.#decision.resolve(() => command);
+    this.#decide(() => command);
     await this.#end();
   });
 
   async askHuman(question: string, { signal }: Parameters<Task['askHuman']>[1] = {}): Promise<Value> {
     checked(questionSchema, { question });
     const over = firstOf(this.signal, signal);
-    const answer = this.#asked.then(() => this.#ask(question, over));
+    const answer = Promise.resolve(this.#asked).then(() => this.#ask(question, over));
     this.#asked = answer.catch(() => undefined);
     try {
       return await untilAborted(answer, over);
@@ -282,13 +330,20 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       this.#parts.tools.onError(error, `${doing} task '${this.key}'`);
   }
 
+  #decide(decision: () => Sent | undefined): void {
+    this.#decision ??= decision;
+    this.#onDecision?.();
+  }
+
   /** Ends the task as soon as it is decided how. Only the first call has an effect. Callers need not await the result. */
   #end(): Promise<void> {
     this.#ending ??= (async () => {
-      const command = (await this.#decision.promise)();
+      if (this.#decision === undefined)
+        await new Promise<void>((resolve) => {
+          this.#onDecision = resolve;
+        });
+      const command = this.#decision?.();
       this.#trial?.end();
-      const result = command?.['result'];
-      if (!(result instanceof Uint8Array && result.length > maxValueBytes)) this.#sent.resolve();
       try {
         await this.#conclude(command);
       } catch (error) {
@@ -298,9 +353,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
         this.#unfit = error;
         await this.#conclude(this.#failure(error));
       } finally {
-        this.#lease.end();
         this.#activity?.end();
-        this.#parts.onEnd(this as HeldTask);
+        this.#letGo();
       }
     })();
     ignorePromise(this.#ending);
@@ -309,7 +363,11 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   /** The lease is renewed until the answer is here, so also while a large result is uploaded. */
   async #conclude(command: Sent | undefined): Promise<void> {
-    if (command === undefined) throw this.#lost.signal.reason;
+    if (command === undefined) throw this.#loss.signal.reason;
+    if (this.#isHandedOver && command.kind === 'tasks.finish') {
+      const answer = await this.#parts.slots?.carry(this as HeldTask, command['result'] as Uint8Array);
+      if (answer !== undefined) return void this.#accepted(answer);
+    }
     const options = { ...this.#patiently, need: 'open' } as const;
     if (command.kind !== 'tasks.fail' || this.#isFull) return this.#submit(command, options);
     const { failure: _, ...inFormat5 } = command;
@@ -323,17 +381,17 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   /** A cancelled task counts in its group until its worker has stopped. */
   #freeSlot(): void {
-    const { tools, queue, record } = this.#parts;
-    if (record.group === undefined) return;
+    const { tools, queue, id } = this.#parts;
+    if (this.#record.group === undefined) return;
     tools.client
-      .repeat({ kind: 'tasks.leave', queue, id: record.holder?.id })
+      .repeat({ kind: 'tasks.leave', queue, id, token: this.token })
       .catch((error: unknown) => this.#report(error, 'leaving'));
   }
 
   /** Returns undefined if the work only stopped because it lost the task. That is a loss, and no failed attempt. */
   #failure(error: unknown, retry = true): Sent | undefined {
     this.#activity?.end(error);
-    if (retry && this.#lost.signal.aborted && isLossOf(error, this.token)) return undefined;
+    if (retry && this.#lost?.signal.aborted === true && isLossOf(error, this.token)) return undefined;
     return this.#command('fail', failureOf(error, { retry, isStopping: this.#parts.draining.aborted }));
   }
 
@@ -348,17 +406,24 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #accepted(answer: Answer): Value {
     if (!answer.ok && answer.code === 'GRANT_LOST') {
       this.#lose(reasonOf(answer));
-      throw this.#lost.signal.reason;
+      throw this.#loss.signal.reason;
     }
     return accepted(answer, sentences);
   }
 
   #lose(reason: LossReason): void {
-    this.#lease.end();
     const lost = grantLost(this.key, this.token, reason);
+    if (!this.#isOver) this.#parts.slots?.onLost(this as HeldTask);
+    this.#letGo();
     this.#activity?.end(lost);
-    this.#lost.abort(lost);
+    this.#loss.abort(lost);
     this.#trial?.end(lost);
+  }
+
+  #letGo(): void {
+    this.#isOver = true;
+    this.#lease?.end();
+    this.#over?.resolve();
     this.#parts.onEnd(this as HeldTask);
   }
 }

@@ -16,7 +16,6 @@ import {
   signalArguments,
 } from '../../client/arguments.ts';
 import type { RetryOptions, Sent } from '../../client/client.ts';
-import { underLease } from '../../client/lease.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import {
@@ -53,7 +52,7 @@ import type {
   Tasks,
   WorkerOptions,
 } from './tasks.ts';
-import { eventLoopYielder, runWorkerPool, type TakeWork } from './worker-pool.ts';
+import { eventLoopYielder, WorkerPool } from './worker-pool.ts';
 
 /** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
 const drainMs = 5_000;
@@ -116,7 +115,8 @@ export class OrderedTasks implements TaskQueues {
   /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
   async drain(): Promise<void> {
     this.#draining.abort(stopped());
-    await within(this.#tools.clock, drainMs, Promise.all(this.#held.values()));
+    const worked = [...this.#held].filter(([, isWorked]) => isWorked);
+    await within(this.#tools.clock, drainMs, Promise.all(worked.map(([task]) => task.over)));
   }
 
   async queues(options?: ReadOptions, prefix = ''): Promise<readonly TaskQueueStatus[]> {
@@ -207,28 +207,10 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   ): Promise<void> {
     checkCall('tasks.work', workArguments, options, { handler });
     this.#draining.throwIfAborted();
-    const { concurrency = 1, signal, ...rest } = options;
-    const { leaseMs = defaultLeaseMs } = rest;
-    let either: AbortSignal | undefined;
-    const take: TakeWork = async (waits, over) => {
-      either ??= firstOf(this.#draining, over);
-      const task = await this.#taker.take(rest, either, undefined, waits);
-      if (task === undefined) return undefined;
-      const work = async (): Promise<Result> => task.within(() => handler(task));
-      const what = `The work on task '${task.key}'`;
-      return () => {
-        const result = underLease(work, what, leaseMs, this.#tools, (error) => this.#taker.onError(error));
-        // Not `task.finish(result)`: a handler that finishes its own task would then wait for itself.
-        const finished = result.then(
-          (value) => task.finish(value),
-          (error: unknown) => task.fail(error),
-        );
-        const ended = this.#ended(task, finished);
-        const whenSent = (): Promise<void> => task.sent;
-        return { ended, reported: Promise.race([ended, result.then(whenSent, whenSent)]) };
-      };
-    };
-    await runWorkerPool(concurrency, take, { clock: this.#tools.clock, signal });
+    const { concurrency = 1, signal, ...terms } = options;
+    const { leaseMs = defaultLeaseMs } = terms;
+    const parts = { tools: this.#tools, taker: this.#taker, draining: this.#draining };
+    await new WorkerPool({ ...parts, handler, terms, leaseMs, concurrency, signal }).run();
   }
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {

@@ -9,6 +9,7 @@ import { type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './c
 import { convert } from './convert.ts';
 import { deadlineIn } from './deadlines.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
+import { exchange } from './exchange.ts';
 import { applyAsHolder } from './holding.ts';
 import { freeSlot, pause, review, setLimits } from './limits.ts';
 import { manage } from './managing.ts';
@@ -39,6 +40,8 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
         return command.note === undefined ? 'end' : 'open';
       case 'tasks.finish':
         return command.result.length > smallResultBytes ? 'open' : 'end';
+      case 'tasks.exchange':
+        return command.ended.some((one) => one[2].length > smallResultBytes) ? 'open' : 'end';
       case 'tasks.ask':
       case 'tasks.answer':
       case 'tasks.retry':
@@ -108,6 +111,8 @@ function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
       return add(store, command, node);
     case 'tasks.take':
       return take(store, command, node);
+    case 'tasks.exchange':
+      return exchange(store, command, node);
     case 'tasks.leave':
       return leave(store, command, node);
     case 'tasks.answer':
@@ -130,8 +135,11 @@ function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
 function expireTask(store: TaskStore, number: number): void {
   const task = store.task(number);
   if (task === undefined) return;
+  if (task.holder !== undefined) {
+    endLease(store, task, task.holder);
+    return;
+  }
   task.dueAt = undefined; // The machine has removed the deadline.
-  if (task.holder !== undefined) endLease(store, task, task.holder);
-  else if (task.state === 'waiting') requeue(store, task);
+  if (task.state === 'waiting') requeue(store, task);
   else giveUp(store, task, { code: 'abandoned' });
 }

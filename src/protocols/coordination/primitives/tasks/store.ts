@@ -4,6 +4,7 @@ import type { RowContext } from '../../machine/row-reducer.ts';
 import type { Payer, Rows } from '../../machine/rows.ts';
 import { changesOf, readyOf } from './commands.ts';
 import { Group, type Offer } from './group.ts';
+import { Holdings } from './holdings.ts';
 import { Queue } from './queue.ts';
 import {
   answers,
@@ -29,7 +30,6 @@ import {
   shelfOf,
   type Task,
 } from './task.ts';
-import { holdingKey, workers } from './workers.ts';
 
 export type Changes = Partial<Task>;
 
@@ -41,6 +41,7 @@ const writerOf = { note: 'noteBy', error: 'errorBy', question: 'questionBy', fai
 export class TaskStore {
   readonly context: RowContext;
   readonly rows: Rows;
+  readonly holdings: Holdings;
   /** What is left of `maxSteps`. */
   steps = maxSteps;
   /** One object for each task, so that all parts of the call see its changes. */
@@ -52,6 +53,7 @@ export class TaskStore {
   private constructor(context: RowContext) {
     this.context = context;
     this.rows = context.rows;
+    this.holdings = new Holdings(context);
   }
 
   /** Runs one call of the reducer. The row of each queue is written once, at the end. */
@@ -59,6 +61,7 @@ export class TaskStore {
     const store = new TaskStore(context);
     const result = call(store);
     store.settleGroups();
+    store.holdings.save();
     for (const queue of store.#queues.values()) queue.save();
     return result;
   }
@@ -128,15 +131,15 @@ export class TaskStore {
     if (task.input === undefined) this.rows.put(inputs, [task.number], input, payer);
   }
 
-  /** Changes a task, and tells its watchers. */
-  change(task: Task, changes: Changes): void {
+  /** Changes a task, and tells its watchers unless another event of this call does. */
+  change(task: Task, changes: Changes, isTold = true): void {
     const before = { ...task };
     task.former = undefined;
     Object.assign(task, changes);
     task.version = this.context.nextToken();
     task.changedAt = this.context.time;
     this.#write(before, task);
-    this.context.emit(changesOf(task.queue), { key: task.key });
+    if (isTold) this.context.emit(changesOf(task.queue), { key: task.key });
   }
 
   /** Changes a task in a way that its watchers need not hear of. */
@@ -206,15 +209,14 @@ export class TaskStore {
       if (before.state === 'asking') rows.delete(asking, [number]);
       if (task.state === 'asking') rows.put(asking, [number], true, payer);
     }
-    if (before.holder !== task.holder) {
-      if (before.holder !== undefined) rows.delete(workers, holdingKey(task, before.holder));
-      if (task.holder !== undefined)
-        rows.put(workers, holdingKey(task, task.holder), true, { node: task.holder.node, name: queue });
-    }
-    if (before.dueAt !== task.dueAt) {
-      if (before.dueAt !== undefined) context.unschedule({ at: before.dueAt, key: number, kind: 'timer' });
-      if (task.dueAt !== undefined) context.schedule({ at: task.dueAt, key: number, kind: 'timer' }, payer);
-    }
+    this.holdings.follow(before, task);
+    const was = before.holder === undefined ? before.dueAt : undefined;
+    const is = task.holder === undefined ? task.dueAt : undefined;
+    if (was === is) return;
+    if (was !== undefined) context.unschedule({ at: was, key: number, kind: 'timer' });
+    if (is === undefined) return;
+    this.holdings.save(); // It may cancel a deadline with the same time and key.
+    context.schedule({ at: is, key: number, kind: 'timer' }, payer);
   }
 
   #list(task: Task): void {

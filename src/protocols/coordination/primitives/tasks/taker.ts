@@ -8,25 +8,43 @@ import { isExpected } from '../../client/client.ts';
 import { type Lease, leaseFromNow } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
 import {
   criteriaPage,
+  exchangeReply,
   type Keep,
   maxFits,
   maxWaitMs,
   readyEvent,
   readyOf,
-  type TaskRecord,
   taskRecord,
 } from './commands.ts';
-import { HeldTask } from './held-task.ts';
+import { HeldTask, type Slots, type TakenRecord } from './held-task.ts';
 import { askAgainMs, inFull, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TakeOptions } from './tasks.ts';
 
 export const defaultLeaseMs = 10_000;
 
-/** The tasks that this process holds. For tasks taken by `work` or `worker`, the value resolves when the task ends. */
-export type Held = Map<HeldTask, Promise<void> | undefined>;
+/** The tasks that this process holds. The value is true for those of `work` and `worker`, which may end before it stops. */
+export type Held = Map<HeldTask, boolean>;
+
+/** A result that goes with an exchange. */
+export interface Report {
+  readonly task: HeldTask;
+  readonly result: Uint8Array;
+  readonly bytes: number;
+  /** Without an answer, the task sends its result itself. That is safe even if the exchange runs too. */
+  settle(answer?: Answer): void;
+}
+
+export interface Batch {
+  readonly reports: readonly Report[];
+  /** How many tasks to take. */
+  readonly count: number;
+}
+
+const finished: Answer = { ok: true, value: undefined };
 
 /** The fields that name a queue in `tasks.add` and `tasks.take`. `keep` is there only if the user chose a retention. */
 export interface QueueFields {
@@ -51,10 +69,12 @@ interface Wish {
   readonly wait: boolean;
   readonly signal: AbortSignal;
   readonly withinMs: number;
+  readonly batch?: Batch | undefined;
 }
 
 interface Taken {
-  readonly record: TaskRecord;
+  readonly id: string;
+  readonly records: readonly TakenRecord[];
   readonly lease: Lease;
   readonly isFull: boolean;
 }
@@ -63,6 +83,9 @@ export class Taker<Input, Result> {
   readonly #tools: CoordinationTools;
   readonly #fields: QueueFields;
   readonly #parts: TakerParts;
+  /** A worker's id is a random part and a count. */
+  #idPrefix: string | undefined;
+  #ids = 0;
 
   constructor(parts: TakerParts) {
     this.#tools = parts.tools;
@@ -80,28 +103,49 @@ export class Taker<Input, Result> {
     timeoutMs: number | undefined,
     wait: boolean,
   ): Promise<HeldTask<Input, Result> | undefined> {
-    const { tools, held, draining } = this.#parts;
+    const { tools } = this.#parts;
     const until = tools.clock.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
     for (let withinMs = timeoutMs ?? until; withinMs > 0; withinMs = until - tools.clock.now()) {
       const taken = await this.#await({ agent, leaseMs, wait, signal, withinMs });
       if (taken === undefined) break;
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const onEnd = (ended: HeldTask): void => {
-        held.delete(ended);
-        resolve();
-      };
-      const task = new HeldTask<Input, Result>({
-        tools,
-        queue: this.#fields.queue,
-        ...taken,
-        leaseMs,
-        draining,
-        onEnd,
-      });
-      held.set(task as HeldTask, timeoutMs === undefined ? promise : undefined);
+      const task = this.#hold(taken, leaseMs, timeoutMs === undefined)[0] as HeldTask<Input, Result>;
       if (task.isPrepared || (await task.prepare(signal))) return task;
     }
     return undefined;
+  }
+
+  /** Exchanges a batch, or without one waits for a task. The caller must `prepare` the tasks. */
+  async takeFor(
+    slots: Slots,
+    { as: agent, leaseMs = defaultLeaseMs }: TakeOptions,
+    batch: Batch | undefined,
+    signal: AbortSignal,
+  ): Promise<HeldTask<Input, Result>[]> {
+    const wait = batch === undefined;
+    const taken = await this.#await({ agent, leaseMs, wait, signal, withinMs: Number.POSITIVE_INFINITY, batch });
+    return taken === undefined ? [] : this.#hold(taken, leaseMs, true, slots);
+  }
+
+  #hold(
+    { id, records, lease, isFull }: Taken,
+    leaseMs: number,
+    isWorked: boolean,
+    slots?: Slots,
+  ): HeldTask<Input, Result>[] {
+    const { tools, held, draining } = this.#parts;
+    const onEnd = (ended: HeldTask): void => void held.delete(ended);
+    const parts = { tools, queue: this.#fields.queue, id, slots, lease, leaseMs, isFull, draining, onEnd };
+    return records.map((record) => {
+      const task = new HeldTask<Input, Result>(parts, record);
+      held.set(task as HeldTask, isWorked);
+      return task;
+    });
+  }
+
+  #newId(): string {
+    const count = this.#ids++ % 2 ** 32;
+    if (count === 0) this.#idPrefix = newId(this.#tools).slice(8);
+    return this.#idPrefix + count.toString(16).padStart(8, '0');
   }
 
   /** Reports an error of background work. A lost task is not an error: another worker continues it. */
@@ -114,7 +158,7 @@ export class Taker<Input, Result> {
     const { agent, wait, signal, withinMs } = wish;
     const { client, clock } = this.#tools;
     const { queue } = this.#fields;
-    const id = newId(this.#tools);
+    const id = this.#newId();
     const until = clock.now() + withinMs;
     let late: Error | undefined;
     const error = (): Error => {
@@ -138,6 +182,7 @@ export class Taker<Input, Result> {
       signal.throwIfAborted();
       return taken;
     } catch (thrown) {
+      sendAlone(wish);
       // The validators may have just assigned a task to this worker.
       client.repeat({ kind: 'tasks.leave', queue, id }).catch((failed: unknown) => this.onError(failed));
       if (late !== undefined && thrown === late) return undefined;
@@ -147,21 +192,51 @@ export class Taker<Input, Result> {
 
   async #ask(id: string, wish: Wish, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
     const { client, clock, epoch } = this.#tools;
-    const { agent, leaseMs, wait } = wish;
-    await this.#parts.ensureLimits(within);
-    const extra = await inFull(client, within);
-    const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
-    const lease = leaseFromNow(clock, leaseMs);
-    const waitMs = wait ? maxWaitMs : 0;
-    const command = { kind: 'tasks.take', ...this.#fields, id, agent, fits, leaseMs, waitMs, epoch, ...extra };
-    const answer = await client.submit(command, within);
+    const { agent, leaseMs, batch } = wish;
+    let taken: Taken;
+    try {
+      await this.#parts.ensureLimits(within);
+      const isFull = client.isKnownUpgraded || (await inFull(client, within)).full === true;
+      const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
+      const lease = leaseFromNow(clock, leaseMs);
+      const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
+      const records = await (isFull && batch !== undefined
+        ? this.#exchange(worker, batch, within)
+        : this.#takeOne({ ...worker, ...(isFull && { full: true }) }, wish.wait, within));
+      if (!isFull) sendAlone(wish);
+      taken = { id, records, lease, isFull };
+    } catch (error) {
+      // The results must not wait for as long as a worker does. They stay in the command, which frees their slots.
+      sendAlone(wish);
+      throw error;
+    }
+    if (taken.records.length === 0) return undefined;
+    // The reply was slow. Repeating the command renews the lease, or reveals that the tasks are lost.
+    if (!isAgain && clock.now() - taken.lease.beganAt > leaseMs / 2) return this.#ask(id, wish, within, true);
+    return taken;
+  }
+
+  async #takeOne(worker: object, wait: boolean, within: OrderingOptions): Promise<TakenRecord[]> {
+    const command = { kind: 'tasks.take', ...worker, waitMs: wait ? maxWaitMs : 0 };
+    const answer = await this.#tools.client.submit(command, within);
     // The store is so full that it admits nobody to the wait list. The worker can still poll.
-    if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#ask(id, { ...wish, wait: false }, within);
+    if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#takeOne(worker, false, within);
     const record = accepted(answer, sentences);
-    if (record === undefined) return undefined;
-    // The reply was slow. Repeating the command renews the lease, or reveals that the task is lost.
-    if (!isAgain && clock.now() - lease.beganAt > leaseMs / 2) return this.#ask(id, wish, within, true);
-    return { record: understood(taskRecord, record), lease, isFull: extra.full === true };
+    return record === undefined ? [] : [understood(taskRecord, record)];
+  }
+
+  async #exchange(worker: object, { reports, count }: Batch, within: OrderingOptions): Promise<TakenRecord[]> {
+    const ended = reports.map(({ task, result }) => [task.key, task.token, result]);
+    const answer = await this.#tools.client.submit({ kind: 'tasks.exchange', ...worker, ended, count }, within);
+    // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
+    const [losses, tasks] =
+      !answer.ok && reports.length > 0 ? [[], []] : understood(exchangeReply, accepted(answer, sentences));
+    reports.forEach((report, at) => {
+      const reason = losses[at];
+      if (at >= losses.length) report.settle();
+      else report.settle(reason === undefined ? finished : { ok: false, code: 'GRANT_LOST', data: { reason } });
+    });
+    return tasks.map(([key, token, input, addedBy, rest]) => ({ key, token, input, addedBy, ...rest }));
   }
 
   /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next in line. */
@@ -185,4 +260,8 @@ export class Taker<Input, Result> {
       return false; // The criteria are invalid: another version or a malicious node added the task.
     }
   }
+}
+
+function sendAlone({ batch }: Wish): void {
+  for (const report of batch?.reports ?? []) report.settle();
 }

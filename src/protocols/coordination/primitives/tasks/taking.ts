@@ -3,7 +3,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { isSuspect, usualMaxLosses } from '../../client/suspects.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import { startOver } from './adding.ts';
-import type { CommandOf, Holder } from './commands.ts';
+import { type CommandOf, type Holder, maxExchanged } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import { giveUp } from './dependencies.ts';
 import { freeSlot } from './limits.ts';
@@ -12,19 +12,21 @@ import { maxSteps, type TaskStore } from './store.ts';
 import { criteriaKey, lists, recordOf, type Task } from './task.ts';
 import { confirmMs, hold, regain, requeue } from './transitions.ts';
 import { nextTask } from './turns.ts';
-import { epochsOf, findWaiter, heldBy, joinLine, leaveLine, roles, waiterAt, waitUntil, workers } from './workers.ts';
+import { epochsOf, findWaiter, joinLine, leaveLine, roles, waiterAt, waitUntil, workers } from './workers.ts';
+
+/** A suspect counts as begun only when its worker says so. */
+export const holderFor = ({ losses, maxLosses }: Task, holder: Holder): Holder =>
+  isSuspect(losses, maxLosses) ? { ...holder, knows: false } : holder;
 
 export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId): Answer {
   const { id, agent, leaseMs, waitMs, epoch, full } = command;
   const { context, rows } = store;
   loseProcesses(store, node, epoch - 1);
   const holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
-  // A suspect counts as begun only when its worker says so.
-  const holderOf = ({ losses, maxLosses }: Task): Holder =>
-    full && isSuspect(losses, maxLosses) ? { ...holder, knows: false } : holder;
+  const holderOf = (task: Task): Holder => (full ? holderFor(task, holder) : holder);
   const queue = store.queue(command.queue, node);
-  const held =
-    queue.count(lists.running) + queue.count(lists.asking) === 0 ? undefined : heldBy(rows, queue.name, holder);
+  const isAnyHeld = queue.count(lists.running) + queue.count(lists.asking) > 0;
+  const held = isAnyHeld ? store.holdings.heldBy(queue.name, holder)[0] : undefined;
   if (held !== undefined) {
     const task = store.task(held) as Task;
     store.change(task, { holder: holderOf(task), dueAt: context.time + leaseMs });
@@ -42,7 +44,7 @@ export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId)
   return done();
 }
 
-function taskFor(store: TaskStore, queue: Queue, criteria: readonly string[], holder: Holder): Task | undefined {
+export function taskFor(store: TaskStore, queue: Queue, criteria: readonly string[], holder: Holder): Task | undefined {
   for (;;) {
     const task = nextTask(store, queue, criteria);
     // Return a task to its former holder if that is another worker of this process. The process was only paused, and
@@ -56,16 +58,17 @@ function taskFor(store: TaskStore, queue: Queue, criteria: readonly string[], ho
 const isBeside = ({ node, epoch, id }: Holder, other: Holder | undefined): other is Holder =>
   other?.node === node && other.epoch === epoch && other.id !== id;
 
-export function leave(store: TaskStore, { queue: name, id }: CommandOf<'leave'>, node: NodeId): Answer {
+export function leave(store: TaskStore, { queue: name, id, token }: CommandOf<'leave'>, node: NodeId): Answer {
   const queue = store.queue(name, node);
   for (const epoch of epochsOf(store.rows, node)) {
     const waiter = findWaiter(store.rows, queue, { node, epoch, id });
     if (waiter !== undefined) leaveLine(store.context, queue, waiter);
-    const held = heldBy(store.rows, name, { node, epoch, id });
-    const task = held === undefined ? undefined : store.task(held);
-    if (task !== undefined && !startOver(store, task)) requeue(store, task);
-    const stopping = store.rows.first(workers, [node, epoch, name, roles.stops, id]);
-    if (stopping !== undefined) freeSlot(store, stopping[0][5]);
+    for (const number of store.holdings.heldBy(name, { node, epoch, id })) {
+      const task = store.task(number) as Task;
+      if ((token ?? task.token) === task.token && !startOver(store, task)) requeue(store, task);
+    }
+    const stopping = [...store.rows.range(workers, [node, epoch, name, roles.stops, id]).take(maxExchanged)];
+    for (const [key] of stopping) if ((token ?? key[5]) === key[5]) freeSlot(store, key[5]);
   }
   return done();
 }
@@ -90,9 +93,11 @@ export function endLease(store: TaskStore, task: Task, holder: Holder): void {
  */
 export function loseProcesses(store: TaskStore, node: NodeId, epoch: number): void {
   const found: { readonly queue: string; readonly role: number; readonly number: number }[] = [];
-  for (const [[, of, queue, role, , number]] of store.rows.range(workers, [node])) {
+  for (const [[, of, queue, role, , number], held] of store.rows.range(workers, [node])) {
     if (of > epoch) break;
-    if (found.push({ queue, role, number }) < maxSteps) continue;
+    for (const one of held === true ? [number] : held.slice(0, maxSteps - found.length))
+      found.push({ queue, role, number: one });
+    if (found.length < maxSteps) continue;
     const key = deadlineKey('lost', epoch, node);
     store.context.schedule({ at: store.context.time, key, kind: 'timer' }, { node, name: queue });
     break;

@@ -37,10 +37,17 @@ export function assign(store: TaskStore, queue: Queue, waiter: Waiter, task: Tas
   store.context.emit(readyOf(task.queue), { id: waiter.holder.id });
 }
 
-export function hold(store: TaskStore, task: Task, holder: Holder, leaseMs: number, changes: Changes = {}): void {
+export function hold(
+  store: TaskStore,
+  task: Task,
+  holder: Holder,
+  leaseMs: number,
+  changes: Changes = {},
+  isTold = true,
+): void {
   const { context } = store;
   const [token, dueAt] = [context.nextToken(), context.time + leaseMs];
-  store.change(task, { ...changes, holder, former: undefined, token, state: 'running', dueAt });
+  store.change(task, { ...changes, holder, former: undefined, token, state: 'running', dueAt }, isTold);
 }
 
 /** Returns a task to its former holder, which responded before another worker took the task. */

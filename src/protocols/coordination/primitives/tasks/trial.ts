@@ -2,21 +2,23 @@
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import { usualMaxLosses } from '../../client/suspects.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import type { TaskRecord } from './commands.ts';
+import type { TakenTask } from './commands.ts';
 
 /** How long a suspect may keep a worker from other tasks. */
 const patienceMs = 250;
 
+type Suspect = Pick<NonNullable<TakenTask[4]>, 'losses' | 'maxLosses'>;
+
 export class Trial {
   readonly #tools: CoordinationTools;
-  readonly #record: TaskRecord;
+  readonly #record: Suspect;
   readonly #tell: (begun: boolean) => Promise<void>;
   readonly #over = new AbortController();
   #pass: Disposable | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
   /** `tell` records with the validators whether the work is under way. */
-  constructor(tools: CoordinationTools, record: TaskRecord, tell: (begun: boolean) => Promise<void>) {
+  constructor(tools: CoordinationTools, record: Suspect, tell: (begun: boolean) => Promise<void>) {
     this.#tools = tools;
     this.#record = record;
     this.#tell = tell;
@@ -55,7 +57,7 @@ export class Trial {
   }
 
   async #enter(signal?: AbortSignal): Promise<void> {
-    const { losses, maxLosses = usualMaxLosses } = this.#record;
+    const { losses = 0, maxLosses = usualMaxLosses } = this.#record;
     const over = this.#over.signal;
     this.#pass = await this.#tools.suspects.enter(losses, maxLosses, firstOf(over, signal));
     if (over.aborted) this.#leave();

@@ -1,64 +1,214 @@
 /**
- * Runs several tasks concurrently, each in its own take-and-work loop.
+ * The slots of one call of `work`, and the commands that fill them.
  *
- * At most one loop is in the queue's wait list, so that other workers get their turn. When that loop gets a task, more
- * may be ready, so it wakes an idle loop. Under load all loops take and finish tasks in parallel, and each waits for
- * the validators without blocking the others. A loop asks for its next task while its last one is being reported, so
- * the validators order both at once. It starts that task only when the report is answered.
+ * While the queue has tasks, an exchange reports the results that are there and takes tasks for their slots and for free
+ * ones. It serves at most half of the slots, so the worker works on one half while the validators order the other. When
+ * an exchange comes back short, one slot goes to the queue's wait list, so that other workers get their turn. From the
+ * task that it gets, the number of slots in use doubles with each answer.
  */
-import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import { Alarm } from '../../../../base/runtime/alarm.ts';
+import { type Clock, pause, type Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
-import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import { firstOf } from '../../../../base/runtime/waiting.ts';
+import { renewals, underLease } from '../../client/lease.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
+import { maxExchanged } from './commands.ts';
+import type { HeldTask, Slots } from './held-task.ts';
+import type { Batch, Report, Taker } from './taker.ts';
+import type { TakeOptions } from './tasks.ts';
 
-export interface Processing {
-  /** Resolves when the work is over and its report is on its way, or else with `ended`. */
-  readonly reported: Promise<unknown>;
-  /** Resolves when the worker is free. Neither promise rejects. */
-  readonly ended: Promise<void>;
+/** How many bytes of results and keys go with one exchange. Its criteria may need half of a command. */
+const maxReportBytes = 24 * 1024;
+/** How long a lost task keeps its slot if its work goes on, in milliseconds. As in `hasLeft`. */
+const heedMs = 5_000;
+
+export interface PoolParts<Input, Result> {
+  readonly tools: CoordinationTools;
+  readonly taker: Taker<Input, Result>;
+  readonly handler: (task: HeldTask<Input, Result>) => Result | PromiseLike<Result>;
+  readonly terms: TakeOptions;
+  readonly leaseMs: number;
+  readonly concurrency: number;
+  readonly signal: AbortSignal | undefined;
+  /** Aborts when this node stops taking tasks. */
+  readonly draining: AbortSignal;
 }
 
-/** Takes a task and returns a function that processes it. Returns undefined if none is ready and `waits` is false. */
-export type TakeWork = (waits: boolean, signal: AbortSignal) => Promise<(() => Processing) | undefined>;
+export class WorkerPool<Input, Result> implements Slots {
+  readonly #parts: PoolParts<Input, Result>;
+  readonly #failed = new AbortController();
+  /** Aborts when no more tasks may be taken. */
+  readonly #over: AbortSignal;
+  /** Starts the renewal of the tasks that run long. The others never need a timer. */
+  readonly #renewing: Alarm;
+  /** The tasks that have not ended, each with the timer that frees its slot if it is lost. */
+  readonly #open = new Map<HeldTask, Timer | undefined>();
+  /** The open tasks that count as a slot. The slot of one whose result is in an exchange is among `#asked`. */
+  readonly #busy = new Set<HeldTask>();
+  readonly #reports: Report[] = [];
+  /** The slots that commands in flight may fill. */
+  #asked = 0;
+  #exchanges = 0;
+  #isWaiting = false;
+  /** For how many more free slots the queue is likely to have tasks. */
+  #credit: number;
+  /** Makes `run` look at the slots again. */
+  #stir: (() => void) | undefined;
 
-/** Runs `count` loops until `signal` aborts or the mesh stops, and their tasks have ended. Rejects if taking fails. */
-export async function runWorkerPool(
-  count: number,
-  take: TakeWork,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal | undefined },
-): Promise<void> {
-  const failed = new AbortController();
-  const over = AbortSignal.any([failed.signal, ...(signal === undefined ? [] : [signal])]);
-  const rest = eventLoopYielder(clock);
-  const idle: (() => void)[] = [];
-  let isWaiting = false;
-  const work = async (): Promise<never> => {
-    for (let last: Processing | undefined; ; ) {
-      const waits = !isWaiting;
-      isWaiting = true;
-      const task = await take(waits, over).finally(() => last?.ended);
-      if (waits) isWaiting = false;
-      if (task !== undefined) {
-        idle.shift()?.();
-        last = task();
-        await last.reported;
-        await rest();
-      } else if (isWaiting) await untilAborted(new Promise<void>((resolve) => idle.push(resolve)), over);
+  constructor(parts: PoolParts<Input, Result>) {
+    const { clock } = parts.tools;
+    this.#parts = parts;
+    this.#over = firstOf(this.#failed.signal, parts.draining, parts.signal);
+    this.#credit = parts.concurrency;
+    this.#renewing = new Alarm(clock, () => {
+      for (const task of this.#open.keys()) task.keep();
+    });
+  }
+
+  /** Works until the signal aborts or the mesh stops, and the tasks have ended. Rejects if taking fails. */
+  async run(): Promise<void> {
+    const rest = eventLoopYielder(this.#parts.tools.clock);
+    const stir = (): void => this.#stir?.();
+    this.#over.addEventListener('abort', stir);
+    for (;;) {
+      // Tasks that end in the same turn have done so before the loop goes on.
+      const stirred = new Promise<void>((resolve) => {
+        this.#stir = resolve;
+      });
+      if (!this.#over.aborted) this.#fill();
+      else if (this.#windDown()) break;
+      await stirred;
+      await rest();
     }
-  };
-  const loops = Array.from({ length: count }, () => work().catch((error: unknown) => failed.abort(error)));
-  await Promise.all(loops);
-  if (!endsNormally(failed.signal.reason, signal)) throw failed.signal.reason;
+    this.#over.removeEventListener('abort', stir);
+    this.#renewing.cancel();
+    if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
+  }
+
+  carry(task: HeldTask, result: Uint8Array): Promise<Answer | undefined> | undefined {
+    const bytes = result.length + 3 * task.key.length + 16;
+    if (bytes > maxReportBytes || !this.#parts.tools.client.isKnownUpgraded) return undefined;
+    return new Promise((resolve) => {
+      const settle = (answer?: Answer): void => {
+        if (answer === undefined && this.#open.has(task)) this.#busy.add(task);
+        resolve(answer);
+      };
+      this.#reports.push({ task, result, bytes, settle });
+      this.#stir?.();
+    });
+  }
+
+  onLost(task: HeldTask): void {
+    if (!this.#open.has(task)) return;
+    this.#open.set(
+      task,
+      this.#parts.tools.clock.after(heedMs, () => this.#free(task)),
+    );
+  }
+
+  /** Returns true if nothing is left to wait for. */
+  #windDown(): boolean {
+    for (const report of this.#reports.splice(0)) report.settle();
+    return this.#open.size === 0 && this.#exchanges === 0 && !this.#isWaiting;
+  }
+
+  #fill(): void {
+    const { concurrency, tools } = this.#parts;
+    // Format 5 has no exchange, and takes one task with each command.
+    const most = tools.client.isKnownUpgraded ? Math.min(Math.ceil(concurrency / 2), maxExchanged) : 1;
+    for (;;) {
+      const free = concurrency - this.#busy.size - this.#asked;
+      const hasReports = this.#reports.length > 0;
+      if (!hasReports && free > 0 && !this.#isWaiting && (free === 1 || this.#credit + this.#exchanges === 0))
+        void this.#take(undefined);
+      else if (this.#exchanges * most < concurrency && (hasReports || Math.min(free, this.#credit) > 0))
+        void this.#take(this.#batch(most, free));
+      else return;
+    }
+  }
+
+  #batch(most: number, free: number): Batch {
+    let [length, bytes] = [0, 0];
+    for (const report of this.#reports) {
+      bytes += report.bytes;
+      if (length === most || bytes > maxReportBytes) break;
+      length += 1;
+    }
+    const reports = this.#reports.splice(0, length);
+    // A lost task may have given up its slot while its result waited.
+    const freed = reports.filter(({ task }) => this.#busy.delete(task)).length;
+    const more = Math.min(free, this.#credit, most - freed);
+    this.#credit -= Math.max(0, more);
+    return { reports, count: Math.max(0, freed + more) };
+  }
+
+  /** Sends an exchange, or without a batch waits for one task. */
+  async #take(batch: Batch | undefined): Promise<void> {
+    const { taker, terms, concurrency } = this.#parts;
+    const slots = batch === undefined ? 1 : Math.max(batch.count, batch.reports.length);
+    this.#asked += slots;
+    if (batch === undefined) this.#isWaiting = true;
+    else this.#exchanges += 1;
+    try {
+      const tasks = await taker.takeFor(this, terms, batch, this.#over);
+      const isShort = tasks.length < (batch?.count ?? 1);
+      this.#credit = isShort ? 0 : Math.min(concurrency, this.#credit + 2 * tasks.length);
+      for (const task of tasks) this.#start(task);
+    } catch (error) {
+      this.#failed.abort(error);
+    }
+    this.#asked -= slots;
+    if (batch === undefined) this.#isWaiting = false;
+    else this.#exchanges -= 1;
+    this.#stir?.();
+  }
+
+  #start(task: HeldTask<Input, Result>): void {
+    this.#open.set(task as HeldTask, undefined);
+    this.#busy.add(task as HeldTask);
+    this.#renewing.setBy(task.takenAt + this.#parts.leaseMs / renewals);
+    void this.#work(task);
+  }
+
+  async #work(task: HeldTask<Input, Result>): Promise<void> {
+    const { tools, taker, handler, leaseMs } = this.#parts;
+    const onError = (error: unknown): void => taker.onError(error);
+    try {
+      if (!task.isPrepared && !(await task.prepare(this.#over))) return;
+      const work = async (): Promise<Result> => task.within(() => handler(task));
+      // Not `task.finish(result)`: a handler that finishes its own task would then wait for itself.
+      await underLease(work, `The work on task '${task.key}'`, leaseMs, tools, onError).then(
+        (result) => task.handOver(result),
+        (error: unknown) => task.fail(error),
+      );
+    } catch (error) {
+      if (error !== this.#over.reason) onError(error);
+    } finally {
+      this.#free(task as HeldTask);
+    }
+  }
+
+  #free(task: HeldTask): void {
+    this.#open.get(task)?.cancel();
+    this.#open.delete(task);
+    if (this.#busy.delete(task) || this.#over.aborted) this.#stir?.();
+  }
 }
 
 /**
- * Returns a function that yields to the event loop at most every 10 ms. In a single-process mesh a worker never waits
- * for I/O, so it would otherwise starve timers and sockets.
+ * Returns a function that yields to the event loop if that has not turned for 10 ms. In a single-process mesh a worker
+ * never waits for I/O, so it would otherwise starve timers and sockets.
  */
-export function eventLoopYielder(clock: Clock): () => Promise<void> {
-  let restedAt = clock.now();
-  return async () => {
-    if (clock.now() - restedAt <= 10) return;
-    await pause(clock, 0);
-    restedAt = clock.now();
+export function eventLoopYielder(clock: Clock): () => Promise<void> | undefined {
+  let since: number | undefined;
+  const turned = (): void => {
+    since = undefined;
+  };
+  return () => {
+    if (since !== undefined) return clock.now() - since > 10 ? pause(clock, 0) : undefined;
+    since = clock.now();
+    clock.after(5, turned);
+    return undefined;
   };
 }

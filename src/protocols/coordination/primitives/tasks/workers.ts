@@ -5,7 +5,7 @@ import { type RowReader, table } from '../../machine/rows.ts';
 import type { Holder } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import type { Queue } from './queue.ts';
-import { type PackedHolder, packHolder, type Task, unpackHolder } from './task.ts';
+import { type PackedHolder, packHolder, unpackHolder } from './task.ts';
 
 /** A worker in the wait list of a queue. */
 export interface Waiter {
@@ -17,9 +17,14 @@ export interface Waiter {
 /** `stops`: its task was cancelled, and it still counts in the task's group. */
 export const roles = { waits: 0, holds: 1, stops: 2 };
 
-/** `number` is the worker's place in the wait list, the number of its task, or the token of its cancelled task. */
-export const workers =
-  table<[node: NodeId, epoch: number, queue: string, role: number, id: string, number: number]>('tasks.worker');
+/**
+ * `number` is the worker's place in the wait list, the end of its lease, or the token of its cancelled task. Only a row
+ * of held tasks has a `band`, and their numbers as its value: see `holdings.ts`.
+ */
+export type WorkerKey =
+  | [node: NodeId, epoch: number, queue: string, role: number, id: string, number: number]
+  | [node: NodeId, epoch: number, queue: string, role: number, id: string, number: number, band: number];
+export const workers = table<WorkerKey, true | readonly number[]>('tasks.worker');
 const line = table<[queue: string, place: number], readonly [PackedHolder, until: number]>('tasks.line');
 
 /** A node has one process at a time. Late commands of earlier ones may bring back a few. */
@@ -27,14 +32,7 @@ const maxEpochs = 4;
 /** How many workers whose wait is over may be skipped. They are found only while deadlines are handled late. */
 const maxSkipped = 8;
 
-type Worker = Pick<Holder, 'node' | 'epoch' | 'id'>;
-
-export const holdingKey = ({ queue, number }: Task, { node, epoch, id }: Worker) =>
-  [node, epoch, queue, roles.holds, id, number] satisfies [NodeId, number, string, number, string, number];
-
-/** Returns the number of the task that this worker holds. */
-export const heldBy = (rows: RowReader, queue: string, { node, epoch, id }: Worker): number | undefined =>
-  rows.first(workers, [node, epoch, queue, roles.holds, id])?.[0][5];
+export type Worker = Pick<Holder, 'node' | 'epoch' | 'id'>;
 
 /** Returns the epochs in which the node has workers, newest first. */
 export function epochsOf(rows: RowReader, node: NodeId): number[] {

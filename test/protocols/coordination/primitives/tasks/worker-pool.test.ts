@@ -1,103 +1,183 @@
-import { expect, it } from 'vitest';
-import {
-  runWorkerPool,
-  type TakeWork,
-} from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
-import { ManualClock, settle } from '../../local-tools.ts';
+/** The commands that `work` sends, and the slots that it keeps to. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { expect, it, vi } from 'vitest';
+import type { Sent } from '../../../../../src/protocols/coordination/client/client.ts';
+import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
+import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
+import { eventLoopYielder } from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
+import { ManualClock, SharedOrder, settle } from '../../local-tools.ts';
 
-/** A queue of which the test sees who waits in line, and what is worked on. */
-class Queue {
-  readonly over = new AbortController();
-  readonly open = new Set<() => void>();
-  readonly line: PromiseWithResolvers<void>[] = [];
-  tasks = 0;
-  taken = 0;
-
-  readonly take = async (waits: boolean, signal: AbortSignal): ReturnType<TakeWork> => {
-    signal.throwIfAborted();
-    this.taken += 1;
-    if (this.tasks === 0) {
-      if (!waits) return undefined;
-      const turn = Promise.withResolvers<void>();
-      this.line.push(turn);
-      signal.addEventListener('abort', () => turn.reject(signal.reason));
-      await turn.promise;
-    }
-    this.tasks -= 1;
-    return () => {
-      const ended = new Promise<void>((resolve) => this.open.add(resolve));
-      return { reported: ended, ended };
-    };
+async function rig(count: number, shared = new SharedOrder([new TasksReducer()])) {
+  const node = shared.node();
+  const queue = new OrderedTasks(node).tasks('q');
+  const add = (more: number, prefix = 't') =>
+    queue.add(Array.from({ length: more }, (_, n) => ({ key: `${prefix}${n}`, input: n })));
+  await add(count);
+  await node.client.isUpgraded();
+  const submit = vi.spyOn(node.client, 'submit');
+  const commits = vi.spyOn(node.ordering, 'submit');
+  const states = async (): Promise<Record<string, number>> => {
+    const { tasks = {} } = (await new OrderedTasks(node).queues())[0] ?? {};
+    return Object.fromEntries(Object.entries<number>(tasks).filter(([, some]) => some > 0));
   };
-
-  add(count: number): void {
-    this.tasks += count;
-    this.line.shift()?.resolve();
-  }
-
-  finish(): void {
-    for (const resolve of this.open) resolve();
-    this.open.clear();
-  }
+  const sent = (): Sent[] => submit.mock.calls.map(([command]) => command);
+  return { shared, node, queue, add, submit, commits, states, sent, over: new AbortController() };
 }
 
-it('one hand waits in line, and all work when there is enough to do', async () => {
-  const queue = new Queue();
-  const working = runWorkerPool(4, queue.take, { clock: new ManualClock(), signal: queue.over.signal });
+/** A handler whose tasks end when the test says so. */
+function gate() {
+  const open = new Map<string, () => void>();
+  const handler = ({ key }: Task): Promise<undefined> =>
+    new Promise((resolve) => open.set(key, () => resolve(void open.delete(key))));
+  const endAll = (): Promise<void> => {
+    for (const end of [...open.values()]) end();
+    return settle();
+  };
+  return { open, handler, endAll };
+}
+
+it.each([
+  [1, 100, 100],
+  [64, 640, 20],
+])('%i at a time, %i tasks take %i commands, and no timer each', async (concurrency, count, commands) => {
+  const { queue, commits, states, shared, over } = await rig(count);
+  const timers = vi.spyOn(shared.clock, 'after');
+  const working = queue.work(() => 'done', { concurrency, signal: over.signal });
   await settle();
-  expect([queue.line.length, queue.open.size]).toEqual([1, 0]);
-  queue.taken = 0;
-  queue.add(1);
-  await settle();
-  expect([queue.line.length, queue.open.size, queue.taken]).toEqual([1, 1, 1]);
-  queue.add(9);
-  await settle();
-  expect([queue.line.length, queue.open.size, queue.tasks]).toEqual([0, 4, 6]);
-  for (let round = 0; round < 3; round++) {
-    queue.finish();
-    await settle();
-  }
-  expect([queue.line.length, queue.open.size, queue.tasks]).toEqual([1, 0, 0]);
-  queue.add(1);
-  await settle();
-  queue.over.abort();
-  queue.finish();
+  expect(await states()).toEqual({ done: count });
+  // The first tasks are only taken. At the end, the worker joins the wait list and looks once more.
+  expect(commits.mock.calls.length).toBe(commands + Math.min(concurrency, 2) + 2);
+  expect(timers.mock.calls.length).toBeLessThan(5);
+  over.abort();
   await working;
 });
 
-it('what ends one hand ends all, once their tasks have ended', async () => {
-  const queue = new Queue();
-  const reason = new Error('the mesh has stopped');
-  const working = runWorkerPool(3, queue.take, { clock: new ManualClock(), signal: undefined });
-  queue.add(1);
+it('has one slot in the wait list, and uses all when there is enough to do', async () => {
+  const { queue, add, sent, states, over } = await rig(0);
+  const { open, handler, endAll } = gate();
+  const working = queue.work(handler, { concurrency: 8, signal: over.signal });
   await settle();
-  queue.line[0]?.reject(reason);
+  expect(new Set(sent().flatMap(({ waitMs, id }) => (waitMs ? [id] : []))).size).toBe(1);
+  await add(20);
+  await settle();
+  expect([open.size, await states()]).toEqual([8, { running: 8, ready: 12 }]);
+  await endAll();
+  expect(await states()).toEqual({ done: 8, running: 8, ready: 4 });
+  over.abort();
+  await endAll();
+  await working;
+  expect(await states()).toEqual({ done: 16, ready: 4 });
+});
+
+it('shares a burst between idle workers', async () => {
+  const one = await rig(0);
+  const other = await rig(0, one.shared);
+  const gates = [gate(), gate()] as const;
+  void one.queue.work(gates[0].handler, { concurrency: 64 });
+  void other.queue.work(gates[1].handler, { concurrency: 64 });
+  await settle();
+  await one.add(20);
+  await settle();
+  expect(gates[0].open.size + gates[1].open.size).toBe(20);
+  for (const { open } of gates) expect(open.size).toBeGreaterThanOrEqual(6);
+});
+
+it.each(['before', 'after'] as const)('runs each task once if an exchange fails %s it has run', async (fault) => {
+  const { queue, shared, node, states } = await rig(12);
+  const { handler, endAll } = gate();
+  const begun: string[] = [];
+  void queue.work((task) => handler(task).then(() => void begun.push(task.key)), { concurrency: 4 });
+  await settle();
+  shared.fail(node.self, fault, fault, fault);
+  await endAll();
+  await shared.clock.advance(1_000);
+  expect(await states()).toEqual({ done: 4, running: 4, ready: 4 });
+  await endAll();
+  await endAll();
+  expect([await states(), begun.length]).toEqual([{ done: 12 }, 12]);
+});
+
+it('finishes the other tasks of an exchange that is refused', async () => {
+  const { queue, submit, states } = await rig(8);
+  const { handler, endAll } = gate();
+  void queue.work(handler, { concurrency: 4 });
+  await settle();
+  submit.mockResolvedValueOnce({ ok: false, code: 'LIMIT_EXCEEDED', data: { what: 'storage' } });
+  await endAll();
+  expect(await states()).toEqual({ done: 4, running: 4 });
+});
+
+it('a cancelled task frees its place in its group, and leaves the tasks that came with it alone', async () => {
+  const { queue, states } = await rig(0);
+  await queue.setLimits({ concurrency: 2 });
+  await queue.add(['a', 'b', 'c'].map((key) => ({ key, input: 1 })));
+  const { open, handler } = gate();
+  void queue.work(handler, { concurrency: 8 });
+  await settle();
+  await queue.cancel('a');
+  const before = await queue.get('b');
+  open.get('a')?.();
+  await settle();
+  expect([[...open.keys()], await states()]).toEqual([['b', 'c'], { running: 2, cancelled: 1 }]);
+  expect(await queue.get('b')).toEqual(before);
+});
+
+it('a handler that finishes its own task keeps its slot, and its context, to itself', async () => {
+  const { queue, states } = await rig(3);
+  const { open, handler, endAll } = gate();
+  const context = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const work = async (task: Task): Promise<undefined> => {
+    seen.push(context.getStore());
+    await context.run('handler', () => task.finish());
+    return handler(task);
+  };
+  void context.run('worker', () => queue.work(work));
+  await settle();
+  expect([open.size, await states()]).toEqual([1, { done: 1, ready: 2 }]);
+  await endAll();
+  expect(seen).toEqual(['worker', 'worker']);
+});
+
+it('renews the tasks that run long', async () => {
+  const { queue, shared, states } = await rig(4);
+  const { open, handler, endAll } = gate();
+  const begun = vi.fn(handler);
+  void queue.work(begun, { concurrency: 4 });
+  for (let second = 0; second < 30; second++) {
+    await shared.clock.advance(1_000);
+    shared.tick();
+    if (second === 1) open.get('t0')?.();
+  }
+  expect(begun.mock.calls.map(([task]) => task.signal.aborted)).toEqual([false, false, false, false]);
+  await endAll();
+  expect(await states()).toEqual({ done: 4 });
+});
+
+it('what ends the taking ends the work, once the running tasks have ended', async () => {
+  const { queue, submit, states } = await rig(4);
+  const { open, handler, endAll } = gate();
+  const reason = new Error('no way');
   let isOver = false;
-  const ended = expect(working.finally(() => (isOver = true))).rejects.toBe(reason);
+  const working = queue.work(handler, { concurrency: 2 }).finally(() => (isOver = true));
+  const ended = expect(working).rejects.toBe(reason);
+  await settle();
+  submit.mockRejectedValueOnce(reason);
+  open.get('t0')?.();
   await settle();
   expect(isOver).toBe(false);
-  queue.finish();
+  await endAll();
   await ended;
+  expect(await states()).toEqual({ done: 2, ready: 2 });
 });
 
-it('a hand takes its next task while the last is reported, and neither starts it nor returns before the answer', async () => {
-  const over = new AbortController();
-  const answers: (() => void)[] = [];
-  let [taken, hasReturned] = [0, false];
-  const take: TakeWork = async (_, signal) => {
-    signal.throwIfAborted();
-    taken += 1;
-    return () => ({ reported: Promise.resolve(), ended: new Promise((resolve) => answers.push(resolve)) });
-  };
-  const working = runWorkerPool(1, take, { clock: new ManualClock(), signal: over.signal }).then(() => {
-    hasReturned = true;
-  });
-  await settle();
-  expect([taken, answers.length]).toEqual([2, 1]);
-  over.abort();
-  answers[0]?.();
-  await settle();
-  expect([taken, answers.length, hasReturned]).toEqual([2, 2, false]);
-  answers[1]?.();
-  await working;
+it('yields only to an event loop that has stood still', async () => {
+  const clock = new ManualClock();
+  const rest = eventLoopYielder(clock);
+  expect(rest()).toBeUndefined();
+  await clock.advance(20);
+  expect(rest()).toBeUndefined();
+  clock.sleep(11);
+  expect(rest()).toBeInstanceOf(Promise);
 });

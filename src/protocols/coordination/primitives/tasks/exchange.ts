@@ -1,0 +1,71 @@
+/** One command for a busy worker: it finishes the tasks that have ended, and takes others for their slots. */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { type Answer, done } from '../../machine/context.ts';
+import type { RowReader } from '../../machine/rows.ts';
+import type { CommandOf, Holder, TakenTask } from './commands.ts';
+import { applyAsHolder } from './holding.ts';
+import type { TaskStore } from './store.ts';
+import { holderFor, loseProcesses, taskFor } from './taking.ts';
+import { criteriaKey, inputOf, remarks, type Task } from './task.ts';
+import { hold } from './transitions.ts';
+import { assignAll } from './turns.ts';
+
+type Exchange = CommandOf<'exchange'>;
+
+/** No further task is taken once the answer has about this many bytes. */
+const enoughBytes = 64 * 1024;
+/** What a task needs in the answer at most, besides its key, input, note and group. */
+const fixedBytes = 256;
+
+export function exchange(store: TaskStore, command: Exchange, node: NodeId): Answer {
+  const { queue, ended } = command;
+  loseProcesses(store, node, command.epoch - 1);
+  const losses: Value[] = [];
+  for (const [key, token, result] of ended) {
+    if (store.steps <= 0 && losses.length > 0) break;
+    const answer = applyAsHolder(store, { kind: 'tasks.finish', queue, key, token, result }, node);
+    losses.push(answer.ok ? undefined : answer.data['reason']);
+  }
+  // The workers that wait come first for what these tasks held back.
+  assignAll(store);
+  return done([losses, takeSome(store, command, node, command.count - (ended.length - losses.length))]);
+}
+
+function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: number): TakenTask[] {
+  const { id, agent, leaseMs, epoch } = command;
+  const { context, rows } = store;
+  const holder: Holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
+  const queue = store.queue(command.queue, node);
+  // A repeated command gets the same tasks, and no others.
+  const held = store.holdings.heldBy(queue.name, holder).values();
+  let number = held.next().value;
+  const isRepeated = number !== undefined;
+  const criteria = ['', ...command.fits.map(criteriaKey)];
+  const taken: TakenTask[] = [];
+  for (let bytes = 0; bytes < enoughBytes; number = held.next().value) {
+    let task: Task | undefined;
+    if (isRepeated) task = number === undefined ? undefined : store.task(number);
+    else if (taken.length < count && (store.steps > 0 || taken.length === 0))
+      task = taskFor(store, queue, criteria, holder);
+    if (task === undefined) break;
+    store.steps -= (criteria.length >> 2) + Number(task.group !== undefined);
+    if (isRepeated) store.update(task, { holder: holderFor(task, holder), dueAt: context.time + leaseMs });
+    // One event wakes the watchers of the queue. Those who wait for one key wait for its end.
+    else hold(store, task, holderFor(task, holder), leaseMs, {}, taken.length === 0);
+    const one = takenOf(rows, task);
+    bytes +=
+      fixedBytes + 3 * (task.key.length + (task.group?.length ?? 0)) + one[2].length + (one[4]?.note?.length ?? 0);
+    taken.push(one);
+  }
+  return taken;
+}
+
+function takenOf(rows: RowReader, task: Task): TakenTask {
+  const { failures, losses, maxLosses, trace, group, position, noteBy } = task;
+  const usual = [task.key, task.token, inputOf(rows, task), task.addedBy] as const;
+  if (failures + losses === 0 && (trace ?? group ?? position ?? noteBy) === undefined) return [...usual];
+  const note = noteBy === undefined ? undefined : (rows.get(remarks, [task.number, 'note']) as Uint8Array);
+  const rest = Object.entries({ failures, losses, maxLosses, trace, group, position, note });
+  return [...usual, Object.fromEntries(rest.filter(([, value]) => value !== undefined))];
+}
