@@ -1,5 +1,5 @@
 /** The file system interface of the log, and its real implementation. Tests substitute one that fails or crashes. */
-import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrite } from 'node:fs';
+import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrite, writeSync } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -12,6 +12,8 @@ export interface LogFile {
    * fewer than given. `bytes` must not change until then.
    */
   write(bytes: Uint8Array, offset: number): Promise<number>;
+  /** The same, but it blocks. Absent where a sync is a call of its own: there it takes milliseconds. */
+  readonly writeNow?: ((bytes: Uint8Array, offset: number) => number) | undefined;
   close(): Promise<void>;
 }
 
@@ -32,9 +34,7 @@ const readChunkBytes = 64 << 20;
 
 /**
  * On Linux, O_DSYNC writes and syncs in one call, so a commit needs one trip to the thread pool instead of two.
- * Measured: 121 to 145 µs instead of 135 to 161 µs. Blocking calls take 95 to 100 µs on an idle machine, but 1.8 to
- * 3.5 ms on a busy one, where a thread that has used its CPU share must wait after waking. They would also stall the
- * whole process on a slow disk. Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
+ * Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
  */
 const writesAreSynced = systemOf().syncsWrites;
 
@@ -94,6 +94,7 @@ async function createFile(file: string): Promise<LogFile> {
           else fdatasync(fd, (syncError) => (syncError === null ? done(written) : failed(syncError)));
         });
       }),
+    writeNow: writesAreSynced ? (bytes, offset) => writeSync(fd, bytes, 0, bytes.length, offset) : undefined,
     close: () => closeFd(fd),
   };
 }

@@ -37,8 +37,12 @@ export class LogWriter {
     return this.#end - this.#sealedAt;
   }
 
-  /** Appends the entries, and resolves when all are on disk. */
-  async append(entries: readonly Entry[]): Promise<void> {
+  get canBlock(): boolean {
+    return this.#file.writeNow !== undefined;
+  }
+
+  /** Appends the entries, and resolves when all are on disk. If `blocks`, this thread writes them. */
+  async append(entries: readonly Entry[], blocks = false): Promise<void> {
     const settled = this.#ordinal;
     let filled = 0;
     let offset = this.#end;
@@ -50,7 +54,7 @@ export class LogWriter {
           at += piece.length;
           filled += piece.length;
           if (filled < chunkBytes) continue;
-          await this.#flush(filled, offset);
+          await this.#flush(filled, offset, blocks);
           offset += filled;
           filled = 0;
         }
@@ -58,18 +62,20 @@ export class LogWriter {
       this.#ordinal++;
       this.#end += frameBytes(entry);
     }
-    if (filled > 0) await this.#flush(filled, offset);
+    if (filled > 0) await this.#flush(filled, offset, blocks);
   }
 
-  async #flush(length: number, offset: number): Promise<void> {
+  #flush(length: number, offset: number, blocks: boolean): Promise<void> {
     const bytes = this.#chunk.subarray(0, length);
     whiten(bytes, this.#pad);
-    await this.#write(bytes, offset);
+    return this.#write(bytes, offset, blocks);
   }
 
-  async #write(bytes: Uint8Array, offset: number): Promise<void> {
+  async #write(bytes: Uint8Array, offset: number, blocks = false): Promise<void> {
+    const writeNow = blocks ? this.#file.writeNow : undefined;
     for (let at = 0; at < bytes.length; ) {
-      const written = await this.#file.write(bytes.subarray(at), offset + at);
+      const rest = bytes.subarray(at);
+      const written = writeNow?.(rest, offset + at) ?? (await this.#file.write(rest, offset + at));
       if (written <= 0) throw new Error('the system wrote nothing and gave no reason');
       at += written;
     }

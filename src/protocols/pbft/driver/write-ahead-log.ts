@@ -3,7 +3,8 @@
  *
  * Group commit (DeWitt et al., SIGMOD '84): one batch is written at a time, and everything appended meanwhile forms the
  * next. A lone record does not wait: its write starts in the microtask after `append`, so that the records of one
- * turn share a write.
+ * turn share a write. While the disk is quick (disk-pace.ts), a small batch is written by this thread instead, once the
+ * event loop has read its sockets and sent what was ready.
  *
  * Compaction starts when the file has grown enough and a checkpoint has made most of it obsolete. The records that
  * `recordsToKeep` returns are written to a second file while appends continue. Then, between two batches, the second
@@ -21,6 +22,7 @@ import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
 import { codeOf } from '../../../storage/whole-file.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
+import { DiskPace, maxBlockingBytes } from './disk-pace.ts';
 import { frameBytes, maxRecordBytes, readLog } from './log-frames.ts';
 import { LogWriter } from './log-writer.ts';
 
@@ -188,6 +190,7 @@ class FileLog implements WriteAheadLog {
   durable = 0;
   readonly #parts: FileLogParts;
   readonly #listeners: LogListener[] = [];
+  readonly #pace = new DiskPace();
   #writer: LogWriter;
   /** The durable records that are still needed, in the order in which they must be kept. */
   #live: LogRecord[];
@@ -266,11 +269,20 @@ class FileLog implements WriteAheadLog {
   /** Starts the next write. Returns undefined if there is nothing to write. */
   #writeNext(): Promise<readonly LogRecord[]> | undefined {
     if (this.#compaction?.writer !== undefined) return this.#switchTo(this.#compaction.writer, this.#compaction);
+    if (this.#queue.length === 0) return undefined;
+    if (!this.#pace.mayBlock || !this.#writer.canBlock) return this.#writeQueue(false);
+    return new Promise((resolve) => setImmediate(() => resolve(this.#writeQueue(true))));
+  }
+
+  async #writeQueue(mayBlock: boolean): Promise<readonly LogRecord[]> {
     const batch = this.#queue;
-    if (batch.length === 0) return undefined;
+    const isSmall = this.#queuedBytes <= maxBlockingBytes;
     this.#queue = [];
     this.#queuedBytes = 0;
-    return this.#writer.append(batch).then(() => batch);
+    const began = performance.now();
+    await this.#writer.append(batch, mayBlock && isSmall);
+    if (isSmall) this.#pace.note(performance.now() - began, mayBlock);
+    return batch;
   }
 
   #markDurable(batch: readonly LogRecord[]): void {

@@ -10,6 +10,8 @@ const flagsOf: Record<string, number> = { r: 0, 'r+': 0, w: O_CREAT | O_TRUNC, w
 const sectorBytes = 512;
 const callMs = 0.2;
 export const syncMs = 4;
+/** No call can block in virtual time, so this disk is too slow for a log to try. */
+const slowMs = 1;
 
 /** Runs a system call. It takes time, and a process that is killed meanwhile may or may not have made it. */
 export function call<T>(work: (disk: Disk) => T, longestMs = callMs): Promise<T> {
@@ -158,13 +160,14 @@ export const fs = inPlaceOf(realFs, {
     answer(opened, done);
   },
   write(to: Descriptor, bytes: Uint8Array, offset: number, length: number, position: number, done: Callback<number>) {
+    const process = current();
     const written = writing('log', (disk, share) => {
       const made =
         share === 1 ? length : Math.floor((position + length * share) / sectorBytes) * sectorBytes - position;
       if (made > 0) disk.write(to.file, bytes.subarray(offset, offset + made), position, to.isSynced);
     });
     answer(
-      written.then(() => length),
+      written.then(() => process.sleep(slowMs)).then(() => length),
       done,
     );
   },
