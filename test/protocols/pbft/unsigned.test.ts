@@ -13,6 +13,8 @@ import {
   type Request,
 } from '../../../src/protocols/pbft/messages.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
+import { isNeeded } from '../../../src/protocols/pbft/triage.ts';
+import { dropUnsigned } from '../../../src/protocols/pbft/unsigned.ts';
 import { inspect } from '../../../src/protocols/pbft/validate.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { Ledger } from '../../simulation/pbft/ledger.ts';
@@ -99,7 +101,8 @@ class Caller {
     let claims = 0;
     const count = (from: typeof clientNode, to: number, message: Message): false => {
       const inspected = inspect(encodeMessage(message), from, stateOf(table, to).context);
-      if (inspected.ok && message.type !== 'checkpoint') claims += inspected.claims.length;
+      const isChecked = message.type !== 'checkpoint' && isNeeded(stateOf(table, to), message);
+      if (inspected.ok && isChecked) claims += inspected.claims.length;
       return false;
     };
     while (this.sent.length > 0) {
@@ -176,6 +179,12 @@ describe('a group without liars', () => {
 });
 
 describe('a group that tolerates liars', () => {
+  it('verifies twelve signatures for a command among four validators', () => {
+    const caller = new Caller(tableOf(4, 1));
+    caller.submit('a').exchange();
+    expect(caller.submit('b').exchange()).toBe(12);
+  });
+
   it('takes no unsigned request, proposal or certificate, and invites no client', () => {
     const table = tableOf(4, 1);
     const { context, stable } = stateOf(table);
@@ -219,6 +228,16 @@ describe('a change of validators', () => {
 
   it('keeps pending unsigned requests if nobody lies afterwards', () => {
     expect(handOver(0).table.lengths()).toEqual([2, 2, 2, 2]);
+  });
+
+  it('drops them at a validator that has missed an epoch, whose members may have lied', () => {
+    const table = tableOf(3, 0);
+    const state = stateOf(table, 1);
+    table.hand(1, clientNode, table.request(1, 'signed'));
+    table.hand(1, 2, unsigned(table, 2, 'unsigned'));
+    expect(state.pending.count).toBe(2);
+    dropUnsigned(state, { ...state.group, epoch: 2 });
+    expect(state.pending.count).toBe(1);
   });
 
   it('drops them if somebody may; the client signs them, they run once, and it goes on signing', () => {
