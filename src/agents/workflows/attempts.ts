@@ -6,7 +6,7 @@ import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
-import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
+import { Deadline, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
 import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -16,9 +16,12 @@ import type { OwnJournal } from './own-journal.ts';
 import type { Failures } from './progress.ts';
 import type { Slots } from './slots.ts';
 import { noteAfterMs } from './slow-steps.ts';
+import { AttemptContext } from './step-context.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export type Tries = Omit<StepOptions<never>, 'undo' | 'input'>;
+export type Tries = {
+  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key']?: StepOptions<never>[Name] | undefined;
+};
 
 export interface AttemptParts {
   readonly tools: Pick<CoordinationTools, 'clock' | 'rng' | 'telemetry' | 'onError'>;
@@ -197,17 +200,8 @@ export class Attempts {
     for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
     if (needless.aborted) leave();
     needless.throwIfAborted();
-    using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-    let signal: AbortSignal | undefined;
-    const context: StepContext = {
-      key,
-      token,
-      attempt,
-      get signal() {
-        signal ??= firstOf(unwanted.share(), late?.signal);
-        return signal;
-      },
-    };
+    const late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
+    const context = new AttemptContext(key, token, attempt, unwanted, late?.signal);
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
     let blocked: QuorateError | undefined;
@@ -244,6 +238,7 @@ export class Attempts {
       unwanted.throwIfAborted();
       return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
     } finally {
+      late?.[Symbol.dispose]();
       unwanted.unlisten(linger);
       if (left === undefined) leave();
     }

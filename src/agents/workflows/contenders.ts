@@ -59,7 +59,10 @@ const prototype: object = Object.setPrototypeOf(
 
 /** Changes the promise in place. A wrapper would take more ticks, and so reorder the calls of earlier runs. */
 export function contender<T>(promise: Promise<T>, stake?: Stake, isLast = false): Promise<T> {
-  return Object.setPrototypeOf(Object.assign(promise, { stake, isLast }), prototype);
+  const changed = promise as Promise<T> & Contender;
+  changed.stake = stake;
+  changed.isLast = isLast;
+  return Object.setPrototypeOf(changed, prototype);
 }
 
 /** Returns the wait behind a promise of `flow`, if there is one. */

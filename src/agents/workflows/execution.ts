@@ -57,7 +57,7 @@ export interface Call {
   readonly reject: (error: Error) => void;
   readonly errorOf: (failure: Thrown) => Error;
   /** It begins even in a run that is being undone, to find a child that an earlier owner has started. */
-  readonly isChild?: boolean;
+  readonly isChild?: boolean | undefined;
   readonly undo?: ((number: number) => Undo) | undefined;
 }
 
@@ -337,7 +337,7 @@ export class Execution {
       this.#journal.release(this.delivered);
       this.delivered += 1;
       this.#deliverOne(next, value);
-      await settled();
+      if (isOutcome(next) || isUndoing(next)) await settled();
     }
     this.#isDelivering = false;
     const isAtEnd = this.delivered === this.#journal.entries.length;

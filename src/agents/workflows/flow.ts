@@ -68,9 +68,10 @@ export function flowOver(execution: Execution, version: number): Flow {
   /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
   function handedOut<Method extends (...given: never[]) => Promise<unknown>>(method: Method, isWait = false): Method {
     const calling = (...given: Parameters<Method>): Promise<unknown> => {
-      const [promise, [wait]] = isWait ? waits.collect(() => method(...given)) : [method(...given), []];
+      const waiting = isWait ? waits.collect(() => method(...given)) : undefined;
+      const promise = waiting?.[0] ?? method(...given);
       ignorePromise(promise);
-      return contender(promise, wait);
+      return contender(promise, waiting?.[1][0]);
     };
     return calling as Method;
   }
@@ -108,17 +109,16 @@ export function flowOver(execution: Execution, version: number): Flow {
     get signal() {
       return execution.signal;
     },
-    step: handedOut(
-      async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given: StepOptions<T> = {}) => {
-        checkCall('flow.step', stepArguments, given, { name, run });
-        const { undo, input, ...options } = given;
-        const shown = input === undefined ? {} : { shown: { input: copyOfInput(input) } };
-        return (await call(execution, name, {
-          begin: (number) => execution.perform(number, { name, run, options, isChild: false, ...shown }),
-          undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
-        })) as never;
-      },
-    ),
+    step: handedOut(async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given?: StepOptions<T>) => {
+      checkCall('flow.step', stepArguments, given, { name, run });
+      const { undo, input, timeoutMs, retries, backoffMs, key } = given ?? {};
+      const options = { timeoutMs, retries, backoffMs, key };
+      const shown = input === undefined ? undefined : { input: copyOfInput(input) };
+      return (await call(execution, name, {
+        begin: (number) => execution.perform(number, { name, run, options, isChild: false, shown }),
+        undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
+      })) as never;
+    }),
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
@@ -164,7 +164,9 @@ const copyOfInput = (input: unknown): Value =>
 
 function call(execution: Execution, name: string, terms: Pick<Call, 'begin' | 'undo' | 'isChild'>): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
-  execution.register(name, { ...terms, resolve, reject, errorOf: (error) => stepFailed(execution.id, name, error) });
+  const { begin, undo, isChild } = terms;
+  const errorOf: Call['errorOf'] = (error) => stepFailed(execution.id, name, error);
+  execution.register(name, { begin, undo, isChild, resolve, reject, errorOf });
   return promise;
 }
 

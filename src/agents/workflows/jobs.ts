@@ -27,7 +27,7 @@ export interface Step {
   readonly isChild: boolean;
   readonly run: (context: StepContext) => unknown;
   /** For people: what the step works on, and the id of a child. */
-  readonly shown?: { readonly input?: Value; readonly child?: string };
+  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
 }
 
 export interface Undo extends Pick<Step, 'options' | 'isChild'> {

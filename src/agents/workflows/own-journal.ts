@@ -17,6 +17,7 @@ import {
   appendedSchema,
   type Entry,
   entriesSchema,
+  entryOf,
   isLargeValue,
   isNote,
   maxBatchBytes,
@@ -266,10 +267,8 @@ export class OwnJournal {
     if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
     if (isCertain && length === from + entries.length) {
-      this.learn(
-        from,
-        entries.map((entry) => ({ at, node: tools.self, ...entry })),
-      );
+      const stored = entries.map((entry) => entryOf(entry, at, tools.self));
+      this.learn(from, stored);
     }
     if (this.entries.length < length) await this.read(length);
   }

@@ -85,9 +85,9 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
 
   return {
     id,
-    async result(options = {}) {
-      checkCall('result', orderingArguments, options);
-      return (await awaitResult(parts, id, options)) as Result;
+    async result(options) {
+      if (options !== undefined) checkCall('result', orderingArguments, options);
+      return (await awaitResult(parts, id, options ?? {})) as Result;
     },
     async status(options) {
       const { largeValues = true, ...patience } = checkCall('status', statusArguments, options);

@@ -70,6 +70,13 @@ describe('a run that its starter executes', () => {
     expect([signals.mock.calls.length, timers.mock.calls.length]).toEqual([0, 0]);
   });
 
+  it('gives a step its signal in a copy of its context too', async () => {
+    const { workflows } = await worker();
+    const copy = (context: object) => Object.entries({ ...context }).map(([name, value]) => `${name} ${typeof value}`);
+    const run = await workflows.define('copies', (flow) => flow.step('copy', copy)).start();
+    expect(await run.result()).toEqual(['key string', 'token number', 'attempt number', 'signal object']);
+  });
+
   it('needs no read for a child either', async () => {
     const { workflows, log } = await worker();
     expect(await (await workflows.start('parent')).result()).toBe(3);

@@ -234,6 +234,15 @@ export interface Entry {
   readonly tookMs?: number | undefined;
 }
 
+/** An entry with its value, and not with the size of that. A wait may have its timeout. */
+export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined; readonly timeoutMs?: number | undefined };
+
+/** Returns the entry that an owner's write becomes. Naming the fields is much faster than spreading them. */
+export function entryOf(written: Written, at: number, node: string): WholeEntry {
+  const { kind, name, call, value, tries, tookMs, timeoutMs } = written as Omit<WholeEntry, 'at' | 'node'>;
+  return { kind, at, node, name, call, value, tries, tookMs, timeoutMs };
+}
+
 /** Returns whether these bytes only refer to a value. */
 export const isLargeValue = (value: Uint8Array | undefined): boolean =>
   value !== undefined && referenceIn(value) !== undefined;

@@ -2,13 +2,10 @@
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { type Entry, isBeyondFormat5, isLargeValue, isNote, type Written } from './commands.ts';
+import { type Entry, isBeyondFormat5, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
-
-/** An entry with its value, and not with the size of that. */
-export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined };
 
 /** Values up to this size stay in their entry, and in an outline. A row of their own would take more space. */
 const maxShortBytes = 64;
@@ -21,7 +18,7 @@ export const isShort = (value: Uint8Array): boolean => value.length <= maxShortB
 export const isResult = (kind: string, name: string | undefined): boolean => kind === 'done' && !isApproval(name ?? '');
 
 /** Appends an entry, and updates the head and the rows that follow from it. */
-export function add(rows: Rows, run: Run, entry: WholeEntry & { readonly timeoutMs?: number | undefined }): void {
+export function add(rows: Rows, run: Run, entry: WholeEntry): void {
   const { kind, at, node, name, call, value, tries, tookMs } = entry;
   const { number, length: index } = run;
   const payer = payerOf(run, node);

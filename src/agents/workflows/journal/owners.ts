@@ -1,8 +1,8 @@
 /** Who owns a run: assigning it, taking it away, and ending it. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Change } from './change.ts';
-import { nodeTopic, runTopic } from './commands.ts';
-import { add, entryAt, type WholeEntry } from './entries.ts';
+import { nodeTopic, runTopic, type WholeEntry } from './commands.ts';
+import { add, entryAt } from './entries.ts';
 import { keep } from './retention.ts';
 import { mayReopen, type Run } from './run.ts';
 import { children, part } from './tables.ts';

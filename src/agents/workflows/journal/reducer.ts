@@ -30,6 +30,7 @@ import { Change } from './change.ts';
 import { cancel, cancelChildren, doChores } from './chores.ts';
 import {
   alwaysFits,
+  entryOf,
   isBeyondFormat5,
   type JournalCommand,
   type JournalQuery,
@@ -166,7 +167,7 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries }: 
     if (entry.kind === 'refused') refuse(change, node, run, entry);
     else if (entry.kind === 'left') handOver(change, run, 'left', entry.to);
     else if (entry.kind === 'continued') continueAsNew(change, run, entry);
-    else add(rows, run, { at: time, node, ...entry });
+    else add(rows, run, entryOf(entry, time, node));
     if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
     else if (entry.kind === 'failing') cancelChildren(change, run);
     else if (entry.kind === 'ended') end(change, run);

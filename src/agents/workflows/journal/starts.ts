@@ -24,9 +24,10 @@ function create(
   { runs, rows, context, time }: Change,
   given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
 ): Run {
-  const run = newRun({ number: context.nextToken(), startedAt: time, ...given });
+  const { id, workflow, starter, parent } = given;
+  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt: time });
   run.isGenerated = given.isGenerated;
-  run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, given.id);
+  run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, id);
   runs.add(run);
   return run;
 }
