@@ -1,45 +1,74 @@
 /**
- * Holds a few requests of each peer that has used up its share, until it may ask again. A busy client then waits only
- * as long as it must. If its request were dropped, it would wait for its timeout, and the validator would be idle.
+ * Serves the requests of peers so that each gets its share at once, and no time goes unused.
+ *
+ * Intuition: a peer that has used up its share is served in spare time, which is a short slice of each turn of the
+ * event loop. All other work is done between two slices, so it waits for one slice at most. Requests that do not fit
+ * wait in a line. A peer that overflows its line is flooding, and gets only its share until the line is empty.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { InboundBudget } from './inbound-budget.ts';
 
-const maxDeferred = 128;
+/** An honest node sends a read and a subscription for each of its agents at once. */
+const maxDeferred = 2_048;
 const maxDeferredBytes = 1 << 20;
 const deferMs = 4;
+/** The spare time of one turn, in milliseconds. */
+const sliceMs = 2;
 
 interface Line {
   readonly requests: (readonly [bytes: number, run: () => void])[];
   bytes: number;
+  hasOverflowed: boolean;
 }
 
 export class DeferredRequests {
-  readonly #budget: Pick<InboundBudget, 'allows' | 'measure'>;
+  readonly #budget: InboundBudget;
   readonly #clock: Clock;
+  readonly #defer: (run: () => void) => void;
   readonly #alarm: Alarm;
   readonly #lines = new Map<NodeId, Line>();
+  /** When the slice of this turn began. */
+  #sliceAt: number | undefined;
 
-  constructor(budget: Pick<InboundBudget, 'allows' | 'measure'>, clock: Clock) {
+  /** `defer` runs a function after the current turn of the event loop. */
+  constructor(budget: InboundBudget, clock: Clock, defer = (run: () => void): void => void setImmediate(run)) {
     this.#budget = budget;
     this.#clock = clock;
+    this.#defer = defer;
     this.#alarm = new Alarm(clock, () => this.#resume());
   }
 
   /** Runs a request now or soon, in the order of arrival. Returns false if it is dropped. */
   serve(peer: NodeId, bytes: number, run: () => void): boolean {
-    if (!this.#lines.has(peer) && this.#budget.allows(peer)) {
+    if (!this.#lines.has(peer) && this.allows(peer)) {
       this.#budget.measure(peer, run);
       return true;
     }
-    const line = this.#lines.get(peer) ?? { requests: [], bytes: 0 };
-    if (line.requests.length === maxDeferred || line.bytes + bytes > maxDeferredBytes) return false;
+    const line = this.#lines.get(peer) ?? { requests: [], bytes: 0, hasOverflowed: false };
+    if (line.requests.length === maxDeferred || line.bytes + bytes > maxDeferredBytes) {
+      line.hasOverflowed = true;
+      return false;
+    }
     line.requests.push([bytes, run]);
     line.bytes += bytes;
     this.#lines.set(peer, line);
     this.#alarm.setBy(this.#clock.now() + deferMs);
+    return true;
+  }
+
+  /** Returns whether work for the peer may begin now. Work that cannot wait may ask for a longer slice. */
+  allows(peer: NodeId, withinMs = sliceMs): boolean {
+    if (this.#budget.allows(peer)) return true;
+    if (this.#lines.get(peer)?.hasOverflowed === true || !this.#budget.hasSpareTime()) return false;
+    const now = this.#clock.now();
+    if (this.#sliceAt !== undefined) return now < this.#sliceAt + withinMs;
+    this.#sliceAt = now;
+    this.#defer(() => {
+      this.#sliceAt = undefined;
+      this.#resume();
+    });
     return true;
   }
 
@@ -48,15 +77,16 @@ export class DeferredRequests {
     this.#lines.clear();
   }
 
+  /** A peer that is served moves to the end of the map, so the peers take turns. */
   #resume(): void {
     for (const [peer, line] of this.#lines) {
-      while (this.#lines.has(peer) && this.#budget.allows(peer)) {
-        const [bytes, run] = line.requests.shift() as Line['requests'][number];
-        line.bytes -= bytes;
-        if (line.requests.length === 0) this.#lines.delete(peer);
-        this.#budget.measure(peer, run);
-      }
+      if (!this.allows(peer)) continue;
+      const [bytes, run] = line.requests.shift() as Line['requests'][number];
+      line.bytes -= bytes;
+      this.#lines.delete(peer);
+      if (line.requests.length > 0) this.#lines.set(peer, line);
+      this.#budget.measure(peer, run);
     }
-    if (this.#lines.size > 0) this.#alarm.set(this.#clock.now() + deferMs);
+    this.#alarm.set(this.#lines.size > 0 ? this.#clock.now() + deferMs : Number.POSITIVE_INFINITY);
   }
 }

@@ -3,7 +3,7 @@
  *
  * Intuition: all peers share one event loop. The time spent on each peer is measured, whatever the request, and decays
  * with a half-life of 250 ms. No request is refused while the total leaves enough time for the agreement protocol.
- * Otherwise, peers that have exceeded their share are refused, and retry later.
+ * Otherwise, peers that have exceeded their share must wait, or make do with spare time (`deferred-requests.ts`).
  *
  * Agreement messages between validators are not counted, because the group needs all of them to make progress.
  */
@@ -19,6 +19,8 @@ const fullMs = halfLifeMs / Math.LN2;
 /** A peer that has cost less than this is not counted when the budget is divided. */
 const negligibleMs = 1;
 const recountMs = 20;
+/** Charges to one peer within this time decay together. A batch has hundreds of them. */
+const grainMs = 1;
 
 interface Account {
   spentMs: number;
@@ -29,6 +31,7 @@ export class InboundBudget {
   readonly #clock: Clock;
   readonly #peers = new LRUCache<NodeId, Account>({ max: 4_096 });
   readonly #all: Account = { spentMs: 0, at: 0 };
+  #last: { readonly peer: NodeId; readonly account: Account } | undefined;
   /** Time charged by calls nested in the current `measure`. It is subtracted so that it is not charged twice. */
   #withinMs = 0;
   #sharing = 1;
@@ -46,6 +49,11 @@ export class InboundBudget {
     const account = this.#peers.get(peer);
     if (account === undefined) return true;
     return spentBy(account, now) < mostMs / this.#sharers(now);
+  }
+
+  /** Returns false if the peers together were charged more time than has passed. */
+  hasSpareTime(): boolean {
+    return spentBy(this.#all, this.#clock.now()) < fullMs;
   }
 
   /** Returns the number of active peers. It is cached, because a flood calls this thousands of times a second. */
@@ -66,21 +74,30 @@ export class InboundBudget {
     try {
       return run();
     } finally {
-      const tookMs = this.#clock.now() - began;
-      this.charge(peer, tookMs - this.#withinMs);
+      const now = this.#clock.now();
+      const tookMs = now - began;
+      this.#charge(peer, tookMs - this.#withinMs, now);
       this.#withinMs = outerMs + tookMs;
     }
   }
 
   /** Charges the peer for work that its request causes elsewhere or later. */
   charge(peer: NodeId, ms: number): void {
-    const now = this.#clock.now();
-    const account = this.#peers.get(peer) ?? { spentMs: 0, at: now };
-    this.#peers.set(peer, account);
-    for (const each of [account, this.#all]) {
-      each.spentMs = spentBy(each, now) + ms;
-      each.at = now;
+    this.#charge(peer, ms, this.#clock.now());
+  }
+
+  #charge(peer: NodeId, ms: number, now: number): void {
+    if (this.#last?.peer !== peer || now >= this.#last.account.at + grainMs) {
+      const account = this.#peers.get(peer) ?? { spentMs: 0, at: now };
+      this.#peers.set(peer, account);
+      this.#last = { peer, account };
+      for (const each of [account, this.#all]) {
+        each.spentMs = spentBy(each, now);
+        each.at = now;
+      }
     }
+    this.#last.account.spentMs += ms;
+    this.#all.spentMs += ms;
   }
 }
 

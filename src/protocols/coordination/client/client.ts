@@ -17,7 +17,7 @@ import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes, maxValueBytes } from '../machine/limits.ts';
 import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
-import { Upgrade } from './upgrade.ts';
+import { mayBeEarly, Upgrade } from './upgrade.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
 
@@ -148,8 +148,11 @@ export class CommandClient {
     this.patience(options?.timeoutMs);
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
-    const send = async (): Promise<Answer> => decodeAnswer(await this.#parts.ordering.submit(bytes, options));
-    const answer = await this.#upgrade.across(send, options);
+    const { ordering } = this.#parts;
+    let answer = decodeAnswer(await ordering.submit(bytes, options));
+    if (mayBeEarly(answer)) {
+      answer = await this.#upgrade.again(answer, () => ordering.submit(bytes, options).then(decodeAnswer), options);
+    }
     const ms = this.#parts.clock.now() - began;
     for (const listener of this.#latencyListeners) listener(ms);
     return answer;
@@ -174,30 +177,32 @@ export class CommandClient {
     const isBounded = options.withinMs !== undefined;
     const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.patience(options.timeoutMs);
     const { withinMs = timeoutMs } = options;
-    const until = this.#parts.clock.now() + withinMs;
-    const backoff = new Backoff(this.#parts.rng, firstPauseMs, longestPauseMs);
+    const { clock, rng } = this.#parts;
+    const until = clock.now() + withinMs;
+    let backoff: Backoff | undefined;
     let unknown: unknown;
-    for (;;) {
+    for (let leftMs = withinMs; ; leftMs = until - clock.now()) {
       signal?.throwIfAborted();
-      const pauseMs = backoff.next();
       try {
-        const leftMs = Math.max(1, until - this.#parts.clock.now());
-        return await attempt({ signal, timeoutMs: Math.min(timeoutMs, leftMs) });
+        return await attempt({ signal, timeoutMs: Math.min(timeoutMs, Math.max(1, leftMs)) });
       } catch (error) {
         if (!isRetryable(error)) throw error;
         signal?.throwIfAborted();
         if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
+        backoff ??= new Backoff(rng, firstPauseMs, longestPauseMs);
+        const pauseMs = backoff.next();
         const goesOn = isPatient || unknown !== undefined;
-        if (!goesOn || this.#parts.clock.now() + pauseMs >= until) throw unknown ?? error;
+        if (!goesOn || clock.now() + pauseMs >= until) throw unknown ?? error;
+        await pause(clock, pauseMs, signal);
       }
-      await pause(this.#parts.clock, pauseMs, signal);
     }
   }
 
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
-    return this.#upgrade.across(() => this.#ask(query, options), options);
+    const answer = await this.#ask(query, options);
+    return mayBeEarly(answer) ? this.#upgrade.again(answer, () => this.#ask(query, options), options) : answer;
   }
 
   /** Returns true if the group is in format 6, which has large values and rows. Rejects like `query`. */

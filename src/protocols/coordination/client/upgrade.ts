@@ -2,6 +2,7 @@
 import { QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { Answer } from '../machine/context.ts';
+import type { Refusal } from './answers.ts';
 import type { OrderingOptions } from './ordering.ts';
 
 /** How long a call waits for the switch, in milliseconds. A rolling upgrade takes longer than anybody would wait. */
@@ -10,6 +11,10 @@ const patienceMs = 5_000;
 const optionalMs = 2_000;
 /** How format 5 refuses a new command, and a value with an extension. */
 const refusals: readonly unknown[] = ['malformed', 'not-encoded'];
+
+/** Returns true for a refusal that may be due to a group that has not switched yet. It has changed nothing. */
+export const mayBeEarly = (answer: Answer): answer is Answer & { readonly ok: false } =>
+  !answer.ok && refusals.includes(answer.data['reason']);
 
 export class Upgrade {
   readonly #clock: Clock;
@@ -50,10 +55,8 @@ export class Upgrade {
     return false;
   }
 
-  /** Sends again after the switch what may have been refused for lack of it. Such a refusal has changed nothing. */
-  async across(send: () => Promise<Answer>, options: OrderingOptions = {}): Promise<Answer> {
-    const answer = await send();
-    if (answer.ok || !refusals.includes(answer.data['reason'])) return answer;
+  /** Sends again after the switch what was refused with `answer`, for which `mayBeEarly` holds. */
+  async again(answer: Refusal, send: () => Promise<Answer>, options: OrderingOptions = {}): Promise<Answer> {
     const until = this.#clock.now() + Math.min(patienceMs, options.timeoutMs ?? patienceMs);
     this.#isDone = false; // This node may follow another group by now.
     if ((await this.isDone(options)) || (await this.#isDoneBy(until, options))) return send();

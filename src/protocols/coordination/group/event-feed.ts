@@ -189,21 +189,27 @@ export class EventFeed {
   #onEvent(from: NodeId, name: string, revision: number, payload: Uint8Array): void {
     const topic = this.#topics.get(name);
     if (topic === undefined || revision <= topic.revision) return;
+    if (weakQuorumOf(this.#group) > 1 && !this.#isConfirmed(topic, from, revision, payload)) return;
+    topic.revision = revision;
+    if (this.#dormant.has(name) && ++topic.unwanted >= maxUnwanted) this.#end(name);
+    else this.#subscribers.emit(name, payload);
+  }
+
+  /** Notes what a validator has sent, and returns true if enough have sent the same. */
+  #isConfirmed(topic: Topic, from: NodeId, revision: number, payload: Uint8Array): boolean {
     const told = topic.told.get(from) ?? new Map<number, string>();
     topic.told.set(from, told);
     const digest = hash('sha256', payload, 'base64');
     told.set(revision, digest);
     let alike = 0;
     for (const other of topic.told.values()) if (other.get(revision) === digest) alike++;
-    if (alike >= weakQuorumOf(this.#group)) {
-      topic.revision = revision;
-      for (const open of topic.told.values()) {
-        for (const known of open.keys()) if (known <= revision) open.delete(known);
-      }
-      if (this.#dormant.has(name) && ++topic.unwanted >= maxUnwanted) this.#end(name);
-      else this.#subscribers.emit(name, payload);
-    } else if (told.size > maxOpen) {
-      told.delete(told.keys().next().value as number);
+    if (alike < weakQuorumOf(this.#group)) {
+      if (told.size > maxOpen) told.delete(told.keys().next().value as number);
+      return false;
     }
+    for (const open of topic.told.values()) {
+      for (const known of open.keys()) if (known <= revision) open.delete(known);
+    }
+    return true;
   }
 }

@@ -3,6 +3,7 @@
  * sends them only once that sequence is on its disk.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts';
 import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type CoordinationMachine, type MachineEvent, rowsRootOf } from '../machine/machine.ts';
@@ -11,25 +12,31 @@ import { rowsFormat } from '../machine/snapshot.ts';
 /** Created once, because a flood throws it many times. */
 const overShare = new Error('This peer has used up its share of the processor.');
 
-type Budget = Pick<InboundBudget, 'allows' | 'measure'>;
+/** A read cannot wait for the next turn here, so it may make this one longer. Milliseconds. */
+const readSliceMs = 20;
+
+interface Shares {
+  readonly budget: Pick<InboundBudget, 'measure'>;
+  readonly requests: Pick<DeferredRequests, 'allows'>;
+}
 
 export class EventfulApplication implements Application {
   readonly machine: CoordinationMachine;
-  readonly #budget: Budget;
+  readonly #shares: Shares;
   readonly #self: NodeId;
   readonly #events = new Map<number, MachineEvent[]>();
   /** Saves decoding the snapshots that were just made. */
   readonly #roots = new WeakMap<Uint8Array, string | undefined>();
   #replaced = false;
 
-  constructor(machine: CoordinationMachine, budget: Budget, self: NodeId) {
+  constructor(machine: CoordinationMachine, shares: Shares, self: NodeId) {
     this.machine = machine;
-    this.#budget = budget;
+    this.#shares = shares;
     this.#self = self;
   }
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
-    const result = this.#budget.measure(context.client, () => this.machine.apply(command, context));
+    const result = this.#shares.budget.measure(context.client, () => this.machine.apply(command, context));
     const events = this.machine.takeEvents();
     if (events.length > 0) {
       const kept = this.#events.get(context.seq);
@@ -59,8 +66,8 @@ export class EventfulApplication implements Application {
   query(query: Uint8Array, asker?: NodeId): Uint8Array {
     if (asker === undefined) return this.machine.query(query);
     // A read that waited for a commit cost nothing when it arrived, and up to a thousand of them become due at once.
-    if (asker !== this.#self && !this.#budget.allows(asker)) throw overShare;
-    return this.#budget.measure(asker, () => this.machine.query(query));
+    if (asker !== this.#self && !this.#shares.requests.allows(asker, readSliceMs)) throw overShare;
+    return this.#shares.budget.measure(asker, () => this.machine.query(query));
   }
 
   snapshot(): Uint8Array {

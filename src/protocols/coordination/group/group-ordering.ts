@@ -6,7 +6,7 @@
 
 import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
+import { firstOf } from '../../../base/runtime/waiting.ts';
 import type { Network } from '../../../p2p/network.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
@@ -17,13 +17,14 @@ import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
 import { FoundingDriver, type FoundingRole } from './founding-driver.ts';
-import { noValidators, switched, twoGroups } from './group-errors.ts';
+import { switched } from './group-errors.ts';
 import type { Rivalry } from './rivals.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
+import { SessionGate } from './session-gate.ts';
 import type { Preparation } from './state/preparation.ts';
 import { StateLinks } from './state/state-links.ts';
-import { absentAfterMs, Switching, type SwitchReason } from './switching.ts';
+import { Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, type SeatEvent, type SeatParts, ValidatorSeat } from './validator-seat.ts';
@@ -65,9 +66,6 @@ export type GroupEvent =
   /** A rival group of validators has appeared in this mesh, or has disappeared. */
   | { readonly kind: 'rivalry'; readonly rivalry: Rivalry | undefined };
 
-/** How long commands wait for this node to leave a group that has begun to give way, in milliseconds. */
-const switchMs = absentAfterMs + 2_000;
-
 interface Subscription {
   readonly topic: string;
   readonly subscriber: Subscriber;
@@ -84,6 +82,7 @@ export class GroupOrdering implements Ordering {
   readonly #finder: GroupFinder;
   readonly #founding: FoundingDriver | undefined;
   readonly #switching: Switching;
+  readonly #gate: SessionGate;
   readonly #subscriptions = new Set<Subscription>();
   readonly #stopping = new AbortController();
   #session: GroupSession | undefined;
@@ -92,9 +91,6 @@ export class GroupOrdering implements Ordering {
   #group: string | undefined;
   /** Resolves when the seats of former groups have closed their logs. */
   #vacated: Promise<unknown> = Promise.resolve();
-  /** When this node's group began to give way. */
-  #yieldedAt = 0;
-  #isWanted = false;
   #stopped: Promise<void> | undefined;
 
   constructor(parts: GroupOrderingParts) {
@@ -106,6 +102,7 @@ export class GroupOrdering implements Ordering {
       network,
       protocolSuffix,
       clock,
+      defer: parts.defer,
       ensureConnected,
       onMisbehaviour,
       isValidator: (peer) => this.#isValidator(peer),
@@ -159,6 +156,15 @@ export class GroupOrdering implements Ordering {
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
+    this.#gate = new SessionGate({
+      clock,
+      finder: this.#finder,
+      switching: this.#switching,
+      stopping: this.#stopping.signal,
+      timeoutMs: parts.options.timeoutMs,
+      session: () => this.#session,
+      founding: () => this.founding,
+    });
     this.#founding =
       parts.founding &&
       new FoundingDriver({
@@ -204,27 +210,30 @@ export class GroupOrdering implements Ordering {
 
   /** Resolves when the validators are known. Rejects with `NO_VALIDATORS` on timeout, or the errors of any command. */
   async known(options: OrderingOptions = {}): Promise<void> {
-    await this.#ready(options);
+    await this.#gate.pass(options);
   }
 
   async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
-    const { session, within } = await this.#ready(options);
-    this.#requireStanding();
+    const passage = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
+    this.#gate.requireStanding();
     try {
-      return await this.#answered(session.client.submit(command, within));
+      return await passage.session.client.submit(command, passage);
     } catch (error) {
+      this.#noteSilence(error);
       throw this.#isCutShort(error) ? switched(error) : error;
     }
   }
 
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
-    const { session, within } = await this.#ready(options);
+    const passage = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
+    const { session } = passage;
     const local = options.consistency === 'local';
     const own = local && this.validator?.servesIn(session.client.group) ? this.validator.query(query) : undefined;
     if (own !== undefined) return own;
     try {
-      return await this.#answered(session.query(query, !local, within));
+      return await session.query(query, !local, passage);
     } catch (error) {
+      this.#noteSilence(error);
       if (this.#isCutShort(error)) return this.query(query, options);
       throw error;
     }
@@ -239,19 +248,19 @@ export class GroupOrdering implements Ordering {
   }
 
   async certify(query: Uint8Array, options: OrderingOptions = {}): Promise<Certificate> {
-    const { session, within } = await this.#ready(options);
+    const { session, ...within } = await this.#gate.pass(options);
     return session.certify(query, within);
   }
 
   /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   async reconfigure(validators: readonly NodeId[], f: number, options: OrderingOptions = {}): Promise<number> {
-    const { session, within } = await this.#ready(options);
-    this.#requireStanding();
+    const { session, ...within } = await this.#gate.pass(options);
+    this.#gate.requireStanding();
     return session.client.reconfigure(validators, f, within);
   }
 
   async health(options: OrderingOptions = {}): Promise<ReadonlyMap<NodeId, Health | undefined>> {
-    const { session, within } = await this.#ready(options);
+    const { session, ...within } = await this.#gate.pass(options);
     return session.health(within);
   }
 
@@ -292,7 +301,7 @@ export class GroupOrdering implements Ordering {
 
   /** True once a caller has had to wait for the group to be found. */
   get isWanted(): boolean {
-    return this.#isWanted;
+    return this.#gate.isWanted;
   }
 
   get refused(): ReadonlyMap<string, number> {
@@ -356,7 +365,7 @@ export class GroupOrdering implements Ordering {
         this.#open(definition);
       },
       onRivalry: (rivalry) => {
-        this.#yieldedAt = this.#parts.clock.now();
+        this.#gate.onRivalry();
         this.#switching.onRivalry();
         onEvent({ kind: 'rivalry', rivalry });
       },
@@ -442,50 +451,14 @@ export class GroupOrdering implements Ordering {
     if (isValidator(definition.founders, this.self)) void this.#seat.take(definition);
   }
 
-  async #ready(options: OrderingOptions) {
-    const { signal, timeoutMs = this.#parts.options.timeoutMs } = options;
-    const { clock } = this.#parts;
-    signal?.throwIfAborted();
-    this.#stopping.signal.throwIfAborted();
-    const began = clock.now();
-    if (this.#session === undefined) await this.#untilFound(timeoutMs, signal);
-    // A group that this node is about to leave must not answer: a blank one would say that nothing is there.
-    while (this.rivalry?.givesWay === true && !this.#finder.isNamed) {
-      const waitMs = Math.min(began + timeoutMs, this.#yieldedAt + switchMs) - clock.now();
-      if (waitMs < 1) break;
-      await untilAborted(within(clock, waitMs, this.#switching.next), firstOf(this.#stopping.signal, signal));
-    }
-    const left = { signal, timeoutMs: Math.max(1, timeoutMs - (clock.now() - began)) };
-    return { session: this.#session as GroupSession, within: left };
-  }
-
-  async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    this.#isWanted = true;
-    this.#finder.askAll();
-    const why = (): QuorateError => noValidators(this.#finder.asked, timeoutMs, this.founding);
-    using late = new Deadline(this.#parts.clock, timeoutMs, why);
-    await untilAborted(this.#finder.whenFound, firstOf(late.signal, this.#stopping.signal, signal));
-  }
-
-  /** Awaits an answer. If the validators do not respond, asks the peers whether they have changed. */
-  async #answered<T>(answer: Promise<T>): Promise<T> {
-    try {
-      return await answer;
-    } catch (error) {
-      if (isQuorateError(error, 'NO_QUORUM') || isQuorateError(error, 'UNKNOWN_OUTCOME')) this.#finder.askAll();
-      throw error;
-    }
+  /** If the validators do not respond, asks the peers whether they have changed. */
+  #noteSilence(error: unknown): void {
+    if (isQuorateError(error, 'NO_QUORUM') || isQuorateError(error, 'UNKNOWN_OUTCOME')) this.#finder.askAll();
   }
 
   /** Returns true for the error of a request whose session ended because this node switched to another group. */
   #isCutShort(error: unknown): boolean {
     return isQuorateError(error, 'STOPPED') && !this.#stopping.signal.aborted;
-  }
-
-  #requireStanding(): void {
-    const { rivalry, definition } = this;
-    if (rivalry?.givesWay !== true || definition === undefined) return;
-    throw twoGroups(definition.name, rivalry, this.#finder.isNamed);
   }
 
   #recipients(): Recipients {

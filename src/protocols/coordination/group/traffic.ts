@@ -73,6 +73,8 @@ export interface TrafficParts {
   readonly protocolSuffix: string;
   readonly network: Network;
   readonly clock: Clock;
+  /** As in `ClientDriver`. */
+  readonly defer: ((run: () => void) => void) | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   readonly isValidator: (peer: NodeId) => boolean;
   readonly onMessage: (from: NodeId, bytes: Uint8Array, number: number) => void;
@@ -90,9 +92,10 @@ export class GroupTraffic {
   readonly #parts: TrafficParts;
   readonly #messages: PeerChannels;
   readonly #frames: PeerChannels;
-  readonly #requests: DeferredRequests;
+  readonly requests: DeferredRequests;
   readonly budget: InboundBudget;
   readonly refused = new Map<string, number>();
+  #isStopped = false;
 
   constructor(parts: TrafficParts) {
     this.#parts = parts;
@@ -107,7 +110,7 @@ export class GroupTraffic {
       shared: false,
     } as const;
     this.budget = new InboundBudget(clock);
-    this.#requests = new DeferredRequests(this.budget, clock);
+    this.requests = new DeferredRequests(this.budget, clock, parts.defer);
     this.#messages = new PeerChannels({
       ...common,
       protocol: pbftProtocol + parts.protocolSuffix,
@@ -140,6 +143,12 @@ export class GroupTraffic {
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
   sendFrame(to: NodeId, frame: GroupFrame): void {
+    if (to === this.#parts.self) {
+      queueMicrotask(() => {
+        if (!this.#isStopped) this.#parts.onFrame(to, frame);
+      });
+      return;
+    }
     let bytes: Uint8Array;
     try {
       bytes = encodeGroupFrame(frame);
@@ -176,9 +185,10 @@ export class GroupTraffic {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#messages.stop();
     this.#frames.stop();
-    this.#requests.stop();
+    this.requests.stop();
   }
 
   #onMessage(from: NodeId, bytes: Uint8Array): void {
@@ -197,7 +207,7 @@ export class GroupTraffic {
 
   #serve(from: NodeId, what: string, { length }: Uint8Array, run: () => void): void {
     if (from === this.#parts.self) run();
-    else if (!this.#requests.serve(from, length, run)) this.count(`${what}: more than its share`);
+    else if (!this.requests.serve(from, length, run)) this.count(`${what}: more than its share`);
   }
 
   #chargeAnswer(to: NodeId, bytes: Uint8Array): void {

@@ -6,14 +6,14 @@
 import { Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Timer } from '../../../base/runtime/clock.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
 import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
-import { type Group, isValidator } from '../../pbft/group.ts';
+import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
 import { rowsFormat } from '../machine/snapshot.ts';
@@ -63,7 +63,7 @@ export class Validator {
   /** This disk has had everything of this sequence. */
   #heldUpTo = -1;
   #isCompleting = false;
-  #tick: Timer | undefined;
+  readonly #tick: Alarm;
   #tickFor: number | undefined;
 
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE` or `STATE_MACHINE_MISSING`. */
@@ -71,7 +71,8 @@ export class Validator {
     this.#parts = parts;
     const { definition, log, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic } = parts.tools;
-    this.#application = new EventfulApplication(parts.machine, traffic.budget, identity.id);
+    this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
+    this.#tick = new Alarm(clock, () => this.#onDue());
     this.events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
     const { tree } = parts.machine;
@@ -115,7 +116,7 @@ export class Validator {
   }
 
   stop(): void {
-    this.#tick?.cancel();
+    this.#tick.cancel();
     this.#tickFor = undefined;
     this.#isStopped = true;
     this.#rows.stop();
@@ -258,7 +259,7 @@ export class Validator {
   #planTick(): void {
     const due = this.#read(() => this.#application.machine.nextDeadline());
     if (due !== undefined && due === this.#tickFor) return;
-    this.#tick?.cancel();
+    this.#tick.set(Number.POSITIVE_INFINITY);
     this.#tickFor = undefined;
     // A node that becomes a validator later schedules its tick then.
     if (due !== undefined && isValidator(this.group, this.replica.state.self)) this.#wakeFor(due, 0);
@@ -267,22 +268,22 @@ export class Validator {
   #wakeFor(due: number, leastMs: number): void {
     const { clock, identity } = this.#parts.tools;
     const { validators } = this.group;
-    const primary = validators.indexOf(this.replica.status().primary);
+    const primary = validators.indexOf(primaryOf(this.group, this.replica.state.view));
     const rank = (validators.indexOf(identity.id) - primary + validators.length) % validators.length;
     this.#tickFor = due;
     const waitMs = Math.max(leastMs, Math.max(0, due - this.replica.time) + rank * tickStepMs);
-    this.#tick?.cancel();
-    this.#tick = clock.after(waitMs, () => this.#onDue(due));
+    this.#tick.set(clock.now() + waitMs);
   }
 
-  async #onDue(due: number): Promise<void> {
-    const tick = this.#tick;
+  async #onDue(): Promise<void> {
+    const due = this.#tickFor;
     try {
       await this.#parts.submit(tickCommand);
     } catch {
       // Without a quorum, agreed time does not advance. Each caller has its own deadline.
     }
     // The tick may have been too early: agreed time can run a little slower than real time.
-    if (this.#tickFor === due && this.#tick === tick) this.#wakeFor(due, tickAgainMs);
+    const isUnplanned = this.#tickFor === due && this.#tick.at === Number.POSITIVE_INFINITY;
+    if (due !== undefined && isUnplanned) this.#wakeFor(due, tickAgainMs);
   }
 }

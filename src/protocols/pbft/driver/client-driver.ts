@@ -16,6 +16,7 @@ import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
 import type { CatchUp, Message } from '../messages.ts';
 import { type Accepted, inspect, type SignatureClaim, type ValidationContext, type Verdict } from '../validate.ts';
 import type { SignatureVerifier } from './verifier.ts';
+import { Waves } from './waves.ts';
 
 type NameOf = (node: NodeId) => string;
 
@@ -46,16 +47,21 @@ export interface ClientRequestOptions {
 /** An input that a caller waits for. */
 type Call = Extract<ClientInput, { type: 'submit' | 'read' | 'reconfigure' }>;
 
-interface Waiting {
+interface Waiting extends ClientRequestOptions {
   readonly since: number;
-  settle(outcome: CommandOutcome): void;
-  fail(error: Error): void;
+  /** Returns the caller's value, or throws its error. */
+  read(outcome: CommandOutcome, asked: () => Asked): unknown;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
 }
 
 export class ClientDriver {
   readonly #parts: ClientDriverParts;
   readonly #state: ClientState;
   readonly #waiting = new Map<number, Waiting>();
+  /** The waiting calls by their signals. Many share one, and a listener is costly. */
+  readonly #bySignal = new Map<AbortSignal, Set<number>>();
+  readonly #waves: Waves;
   #nextId = 1;
   readonly #alarm: Alarm;
   #stopped = false;
@@ -65,7 +71,8 @@ export class ClientDriver {
 
   constructor(parts: ClientDriverParts) {
     this.#parts = parts;
-    this.#defer = parts.defer ?? setImmediate;
+    this.#defer = parts.defer ?? ((run) => void setImmediate(run));
+    this.#waves = new Waves(parts.clock, this.#defer);
     this.#alarm = new Alarm(parts.clock, () => this.#feed({ type: 'wake' }));
     this.#state = createClient({
       self: parts.self,
@@ -103,7 +110,7 @@ export class ClientDriver {
    */
   submit(command: Uint8Array, options: ClientRequestOptions): Promise<Uint8Array> {
     const { timeoutMs } = options;
-    return this.#ask((id) => ({ type: 'submit', id, command, timeoutMs }), options, resultOf);
+    return this.#ask({ type: 'submit', id: this.#nextId++, command, timeoutMs }, options, resultOf);
   }
 
   /**
@@ -113,18 +120,18 @@ export class ClientDriver {
   read(query: Uint8Array, ordered: Uint8Array | undefined, options: ClientRequestOptions): Promise<Uint8Array> {
     const { timeoutMs } = options;
     const more = ordered === undefined ? {} : { ordered };
-    return this.#ask((id) => ({ type: 'read', id, query, timeoutMs, ...more }), options, readingOf);
+    return this.#ask({ type: 'read', id: this.#nextId++, query, timeoutMs, ...more }, options, readingOf);
   }
 
   /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   reconfigure(validators: readonly NodeId[], f: number, options: ClientRequestOptions): Promise<number> {
     const { timeoutMs } = options;
     return this.#ask(
-      (id) => ({ type: 'reconfigure', id, validators, f, timeoutMs }),
+      { type: 'reconfigure', id: this.#nextId++, validators, f, timeoutMs },
       options,
       (outcome, asked) => {
         if (outcome.kind === 'voted') return outcome.effective;
-        if (outcome.kind !== 'refused') throw withoutResult(outcome, asked);
+        if (outcome.kind !== 'refused') throw withoutResult(outcome, asked());
         throw new QuorateError(
           'NOT_PERMITTED',
           'The vote for other validators was not counted: this node is not a validator, the new list of validators is not valid, or another change is under way. Check `coordination.validators.list()`.',
@@ -171,48 +178,53 @@ export class ClientDriver {
   stop(): void {
     this.#stopped = true;
     this.#alarm.cancel();
+    this.#waves.runAll();
     const error = new QuorateError(
       'STOPPED',
       'This mesh has stopped; commands that were in flight may still have run.',
     );
-    for (const waiting of [...this.#waiting.values()]) waiting.fail(error);
-    this.#waiting.clear();
+    for (const id of [...this.#waiting.keys()]) this.#take(id)?.reject(error);
   }
 
   #ask<T>(
-    input: (id: number) => Call,
+    input: Call,
     { signal, timeoutMs }: ClientRequestOptions,
-    read: (outcome: CommandOutcome, asked: Asked) => T,
+    read: (outcome: CommandOutcome, asked: () => Asked) => T,
   ): Promise<T> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (this.#stopped) return Promise.reject(stopped());
-    const id = this.#nextId++;
     return new Promise<T>((resolve, reject) => {
-      const onAbort = (): void => {
-        this.#waiting.delete(id);
-        this.#feed({ type: 'forget', id });
-        reject(signal?.reason);
-      };
-      signal?.addEventListener('abort', onAbort, { once: true });
-      this.#waiting.set(id, {
-        since: this.#parts.clock.now(),
-        settle: (outcome) => {
-          signal?.removeEventListener('abort', onAbort);
-          try {
-            const { nameOf, ownFailure } = this.#parts;
-            const failure = ownFailure?.()?.message;
-            resolve(read(outcome, { group: this.#state.group, nameOf, failure, afterMs: timeoutMs }));
-          } catch (error) {
-            reject(error);
-          }
-        },
-        fail: (error) => {
-          signal?.removeEventListener('abort', onAbort);
-          reject(error);
-        },
-      });
-      this.#gather(input(id));
+      this.#waiting.set(input.id, { since: this.#parts.clock.now(), signal, timeoutMs, read, resolve, reject });
+      if (signal !== undefined) this.#heed(signal, input.id);
+      this.#gather(input);
     });
+  }
+
+  #heed(signal: AbortSignal, id: number): void {
+    const ids = this.#bySignal.get(signal) ?? new Set();
+    if (ids.size === 0) signal.addEventListener('abort', this.#onAbort);
+    this.#bySignal.set(signal, ids.add(id));
+  }
+
+  readonly #onAbort = ({ target }: Event): void => {
+    const signal = target as AbortSignal;
+    const inputs = [...(this.#bySignal.get(signal) ?? [])].map((id) => ({ type: 'forget', id }) as const);
+    for (const { id } of inputs) this.#take(id)?.reject(signal.reason);
+    this.#feed({ type: 'together', inputs });
+  };
+
+  /** Ends the wait of a call, and returns it unless it had ended. */
+  #take(id: number): Waiting | undefined {
+    const waiting = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    if (waiting?.signal === undefined) return waiting;
+    const { signal } = waiting;
+    const ids = this.#bySignal.get(signal);
+    if (ids?.delete(id) === true && ids.size === 0) {
+      this.#bySignal.delete(signal);
+      signal.removeEventListener('abort', this.#onAbort);
+    }
+    return waiting;
   }
 
   /** Bundles the commands of one event-loop turn under one signature. Callers woken by one reply submit together. */
@@ -222,23 +234,16 @@ export class ClientDriver {
     this.#flushing = true;
     this.#defer(() => {
       this.#flushing = false;
+      this.#waves.onSending();
       // Skip the commands that were aborted meanwhile.
       const inputs = this.#gathered.splice(0).filter(({ id }) => this.#waiting.has(id));
       try {
         this.#feed({ type: 'together', inputs });
       } catch (error) {
-        this.#failAll(inputs, asError(error));
+        // It would otherwise be uncaught, and end the process.
+        for (const { id } of inputs) this.#take(id)?.reject(asError(error));
       }
     });
-  }
-
-  /** Rejects the callers with an exception that would otherwise be uncaught and end the process. */
-  #failAll(inputs: readonly Call[], error: Error): void {
-    for (const input of inputs) {
-      const waiting = this.#waiting.get(input.id);
-      this.#waiting.delete(input.id);
-      waiting?.fail(error);
-    }
   }
 
   #feed(input: ClientInput): void {
@@ -248,11 +253,21 @@ export class ClientDriver {
     for (const effect of stepClient(this.#state, input, now)) {
       if (effect.type === 'send') this.#send(effect.to, effect.message);
       else if (effect.type === 'wake') this.#alarm.set(effect.atMs);
-      else {
-        const waiting = this.#waiting.get(effect.id);
-        this.#waiting.delete(effect.id);
-        waiting?.settle(effect.outcome);
-      }
+      else this.#waves.add(() => this.#settle(effect.id, effect.outcome));
+    }
+  }
+
+  #settle(id: number, outcome: CommandOutcome): void {
+    const waiting = this.#take(id);
+    if (waiting === undefined) return;
+    const asked = (): Asked => {
+      const { nameOf, ownFailure } = this.#parts;
+      return { group: this.#state.group, nameOf, failure: ownFailure?.()?.message, afterMs: waiting.timeoutMs };
+    };
+    try {
+      waiting.resolve(waiting.read(outcome, asked));
+    } catch (error) {
+      waiting.reject(error);
     }
   }
 
@@ -271,8 +286,8 @@ interface Asked {
 }
 
 /** Returns the result of a command or read, or throws an error that describes its outcome. */
-function resultOf(outcome: CommandOutcome, asked: Asked): Uint8Array {
-  if (outcome.kind !== 'result') throw withoutResult(outcome, asked);
+function resultOf(outcome: CommandOutcome, asked: () => Asked): Uint8Array {
+  if (outcome.kind !== 'result') throw withoutResult(outcome, asked());
   if (outcome.result.ok) return outcome.result.value;
   const { reason } = outcome.result;
   if (reason === 'too-large') {
@@ -316,8 +331,9 @@ function withoutResult(outcome: CommandOutcome, asked: Asked): QuorateError {
   }
 }
 
-function readingOf(outcome: CommandOutcome, asked: Asked): Uint8Array {
-  if (outcome.kind !== 'unknown' && outcome.kind !== 'forgotten') return resultOf(outcome, asked);
+function readingOf(outcome: CommandOutcome, context: () => Asked): Uint8Array {
+  if (outcome.kind !== 'unknown' && outcome.kind !== 'forgotten') return resultOf(outcome, context);
+  const asked = context();
   const silent = outcome.kind === 'unknown' ? outcome.silent : [];
   throw new QuorateError(
     'NO_QUORUM',

@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
 import { Upgrade } from '../../../../src/protocols/coordination/client/upgrade.ts';
-import { done, refused } from '../../../../src/protocols/coordination/machine/context.ts';
+import { type Answer, done, refused } from '../../../../src/protocols/coordination/machine/context.ts';
 import { ManualClock, settle } from '../local-tools.ts';
 
-const malformed = refused('INVALID_ARGUMENT', { reason: 'malformed', kind: 'values.reserve' });
+const malformed = refused('INVALID_ARGUMENT', { reason: 'malformed', kind: 'values.reserve' }) as Answer & {
+  ok: false;
+};
 
 /** Sends a command to a group that switches after `switchMs`, and lets ten seconds pass. */
 async function sendAcross(switchMs: number, answer = done('stored')) {
@@ -11,7 +13,7 @@ async function sendAcross(switchMs: number, answer = done('stored')) {
   const began = clock.now();
   const isSwitched = () => clock.now() - began >= switchMs;
   const upgrade = new Upgrade(clock, async () => (isSwitched() ? done() : malformed));
-  const outcome = upgrade.across(async () => (isSwitched() ? answer : malformed)).catch((error) => error);
+  const outcome = upgrade.again(malformed, async () => (isSwitched() ? answer : malformed)).catch((error) => error);
   for (let n = 0; n < 20; n++) {
     await settle();
     clock.advance(500);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { DeferredRequests } from '../../../../src/p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../../src/p2p/limits/inbound-budget.ts';
 import { EventfulApplication } from '../../../../src/protocols/coordination/group/eventful-application.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
@@ -14,7 +15,9 @@ it('when many costly reads become due at once, their client gets its share of ti
       return query;
     }
   })([]);
-  const application = new EventfulApplication(machine, new InboundBudget(clock), self);
+  const budget = new InboundBudget(clock);
+  const requests = new DeferredRequests(budget, clock, () => undefined);
+  const application = new EventfulApplication(machine, { budget, requests }, self);
   const query = Uint8Array.of(1);
   const readAll = (): void => {
     for (let read = 0; read < 1_024; read++) application.query(query, greedy);

@@ -1,0 +1,67 @@
+/**
+ * Wakes the callers of a client in waves, so that client and validators work at the same time.
+ *
+ * Intuition: callers that one reply wakes submit their next commands together. So a crowd moves as one, and each side
+ * is idle while the other works. If the crowd keeps this thread busy for longer than another request costs, only a part
+ * of it is woken. The commands of that part leave before the next part is woken.
+ */
+import type { Clock } from '../../../base/runtime/clock.ts';
+
+/** A wave is a multiple of this many callers, so that no request is tiny. */
+const leastCallers = 32;
+/** How long a wave may keep this thread busy, in milliseconds. About twice what a request costs both sides. */
+const waveMs = 1;
+
+export class Waves {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #defer: (run: () => void) => void;
+  readonly #held: (() => void)[] = [];
+  #woken = 0;
+  #beganAt = 0;
+  /** Moving average of the time from the start of a wave until its commands leave, for each caller. */
+  #callerMs = 0;
+  #size = Number.POSITIVE_INFINITY;
+
+  /** `defer` runs a function after the current turn of the event loop. */
+  constructor(clock: Pick<Clock, 'now'>, defer: (run: () => void) => void) {
+    this.#clock = clock;
+    this.#defer = defer;
+  }
+
+  /** Runs `wake` now or in a later turn, in the order of the calls. It must not throw. */
+  add(wake: () => void): void {
+    if (this.#held.length === 0 && this.#woken < this.#size) this.#run(wake);
+    else if (this.#held.push(wake) === 1) this.#runLater();
+  }
+
+  /** Ends the wave, because its commands leave. */
+  onSending(): void {
+    if (this.#woken >= leastCallers) {
+      // Callers may have waited for something else. Such a wave must not outweigh many others.
+      const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, waveMs / leastCallers);
+      this.#callerMs += (callerMs - this.#callerMs) / 4;
+      this.#size = leastCallers * Math.max(1, Math.floor(waveMs / (leastCallers * this.#callerMs)));
+    }
+    this.#woken = 0;
+  }
+
+  runAll(): void {
+    for (const wake of this.#held.splice(0)) wake();
+  }
+
+  #run(wake: () => void): void {
+    if (this.#woken++ === 0) this.#beganAt = this.#clock.now();
+    wake();
+  }
+
+  /** Defers twice, because the callers that were just woken have not yet asked for their turn. */
+  #runLater(): void {
+    this.#defer(() =>
+      this.#defer(() => {
+        this.#woken = 0;
+        for (const wake of this.#held.splice(0, this.#size)) this.#run(wake);
+        if (this.#held.length > 0) this.#runLater();
+      }),
+    );
+  }
+}

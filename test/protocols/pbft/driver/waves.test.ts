@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest';
+import { Waves } from '../../../../src/protocols/pbft/driver/waves.ts';
+
+/** Lets a crowd get ten replies. Returns the commands of each request after the last one. */
+function requestsOf(callers: number, callerMs: number) {
+  let now = 0;
+  const due: (() => void)[] = [];
+  const waves = new Waves({ now: () => now }, (run) => void due.push(run));
+  const requests: number[][] = [];
+  const gathered: number[] = [];
+  for (let reply = 0; reply < 10; reply++) {
+    requests.length = 0;
+    for (let caller = 0; caller < callers; caller++) waves.add(() => void gathered.push(caller));
+    while (due.length + gathered.length > 0) {
+      const turn = due.splice(0);
+      if (gathered.length > 0) {
+        now += gathered.length * callerMs;
+        waves.onSending();
+        requests.push(gathered.splice(0));
+      }
+      for (const run of turn) run();
+    }
+  }
+  expect(requests.flat()).toEqual(Array.from({ length: callers }, (_, caller) => caller));
+  return requests.map(({ length }) => length);
+}
+
+test.each([
+  { callers: 1, callerMs: 5, requests: [1] },
+  { callers: 64, callerMs: 0.008, requests: [64] },
+  { callers: 64, callerMs: 0.1, requests: [32, 32] },
+  { callers: 300, callerMs: 0.007, requests: [128, 128, 44] },
+  { callers: 300, callerMs: 0, requests: [300] },
+])('$callers callers that work for $callerMs ms each send $requests, in order', ({ callers, callerMs, requests }) => {
+  expect(requestsOf(callers, callerMs)).toEqual(requests);
+});
