@@ -4,9 +4,7 @@ import { isLeaf, type Page } from './page.ts';
 
 /** Estimates the memory of a decoded page. */
 function weightOf(page: Page): number {
-  let bytes = 400 + (isLeaf(page) ? page.bytes.length : 96 * page.children.length);
-  for (const key of page.keys) bytes += 48 + key.length;
-  return bytes;
+  return 400 + 48 * page.keys.length + page.size + (isLeaf(page) ? page.bytes.length : 64 * page.children.length);
 }
 
 /** Two generations come close to "least recently used", and a hit in the young one costs a single lookup. */

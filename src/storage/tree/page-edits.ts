@@ -93,7 +93,8 @@ export function split(page: Page, added: number): [separator: string, right: Pag
   let right: Page;
   if (isLeaf(page)) {
     const first = keys[0] as string;
-    separator = first.slice(0, sharedLength(page.keys[count - 1] as string, first) + 1);
+    // A copy: V8 compares a slice of a string several times more slowly, and every search passes separators.
+    separator = first.split('', sharedLength(page.keys[count - 1] as string, first) + 1).join('');
     right = newLeaf(keys, page.values.splice(count), page.bytes);
   } else {
     separator = keys.shift() as string;

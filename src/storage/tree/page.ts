@@ -18,6 +18,8 @@ interface Common {
   size: number;
   /** When it last changed, in the tree's count of changes. Not encoded. */
   touched: number;
+  /** The result of the last search, where the next begins. Not encoded. */
+  found: number;
 }
 
 /** A value that is encoded only when its page is written. Many are replaced or deleted before that. */
@@ -57,11 +59,11 @@ export const maxKeys = 128;
 export const isLeaf = (page: Page): page is Leaf => page.children === undefined;
 
 export function newLeaf(keys: string[], values: Leaf['values'], bytes: Uint8Array): Leaf {
-  return measured({ level: 0, keys, size: 0, touched: 0, children: undefined, bytes, values });
+  return measured({ level: 0, keys, size: 0, touched: 0, found: 0, children: undefined, bytes, values });
 }
 
 export function newBranch(level: number, keys: string[], children: Child[]): Branch {
-  return measured({ level, keys, size: 0, touched: 0, children });
+  return measured({ level, keys, size: 0, touched: 0, found: 0, children });
 }
 
 export const entrySize = (page: Page, index: number): number =>
@@ -236,19 +238,26 @@ export function decodePage(bytes: Uint8Array): Page | undefined {
   return newLeaf(keys, offsets, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
 }
 
-/** Returns how many keys are less than `key`. */
-export function countBelow(keys: readonly string[], key: string): number {
+/** Returns how many keys are less than `key`. Most searches of a page end at or beside the last, so it looks there first. */
+export function countBelow(page: Page, key: string): number {
+  const { keys } = page;
   let low = 0;
-  for (let high = keys.length; low < high; ) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] as string) < key) low = middle + 1;
-    else high = middle;
+  let high = keys.length;
+  let probe = Math.min(page.found, high - 1);
+  for (let isFirst = true; low < high; isFirst = false) {
+    const isBelow = (keys[probe] as string) < key;
+    if (isBelow) low = probe + 1;
+    else high = probe;
+    if (isFirst) probe += isBelow ? 1 : -1;
+    else probe = (low + high) >>> 1;
   }
+  page.found = low;
   return low;
 }
 
 /** Returns the index of the child whose range has `key`. */
-export function childIndex({ keys }: Branch, key: string): number {
-  const index = countBelow(keys, key);
+export function childIndex(branch: Branch, key: string): number {
+  const { keys } = branch;
+  const index = countBelow(branch, key);
   return index < keys.length && keys[index] === key ? index + 1 : index;
 }

@@ -95,7 +95,7 @@ export class RowTree {
     if (this.#root === undefined) return undefined;
     let page = this.#read(this.#root);
     while (!isLeaf(page)) page = this.#read(page.children[childIndex(page, key)] as Child);
-    const index = countBelow(page.keys, key);
+    const index = countBelow(page, key);
     return page.keys[index] === key ? valueAt(page, index) : undefined;
   }
 
@@ -109,7 +109,7 @@ export class RowTree {
       next = page.children[index + 1] ?? next;
       page = this.#read(page.children[index] as Child);
     }
-    const index = countBelow(page.keys, key);
+    const index = countBelow(page, key);
     if (index < page.keys.length) return [page.keys[index] as string, valueAt(page, index)];
     return next === undefined ? undefined : this.#edge(next, 0);
   }
@@ -120,11 +120,11 @@ export class RowTree {
     let page = this.#read(this.#root);
     let before: Child | undefined;
     while (!isLeaf(page)) {
-      const index = countBelow(page.keys, key);
+      const index = countBelow(page, key);
       if (index > 0) before = page.children[index - 1];
       page = this.#read(page.children[index] as Child);
     }
-    const index = countBelow(page.keys, key) - 1;
+    const index = countBelow(page, key) - 1;
     if (index >= 0) return [page.keys[index] as string, valueAt(page, index)];
     return before === undefined ? undefined : this.#edge(before, -1);
   }
@@ -135,7 +135,7 @@ export class RowTree {
       throw new RangeError(`A row's key has ${key.length} characters, over ${maxKeyLength}.`);
     this.#root ??= newLeaf([], [], new Uint8Array(0));
     const leaf = this.#find(this.#root, key);
-    const index = countBelow(leaf.keys, key);
+    const index = countBelow(leaf, key);
     const previous = leaf.keys[index] === key ? valueAt(leaf, index) : undefined;
     this.#changePath(leaf);
     this.#changedBytes += key.length + value.length;
@@ -150,7 +150,7 @@ export class RowTree {
   delete(key: string): RowValue | undefined {
     if (this.#root === undefined) return undefined;
     const leaf = this.#find(this.#root, key);
-    const index = countBelow(leaf.keys, key);
+    const index = countBelow(leaf, key);
     if (leaf.keys[index] !== key) return undefined;
     const previous = valueAt(leaf, index);
     this.#changePath(leaf);
