@@ -8,7 +8,7 @@ import type { Value } from '../value.ts';
 import { sameBytes } from './byte-fields.ts';
 import { type Decoded, decoded, encoded } from './codec.ts';
 import { EncodedError, gettersField, type Raise } from './extensions.ts';
-import { maxStored } from './payload-reader.ts';
+import { maxStored, type Reading } from './payload-reader.ts';
 import { digestIn, referenceIn } from './value-reference.ts';
 
 /** Errors stay data. Getters are derived from the fields, and are compared only if there are none. */
@@ -20,8 +20,10 @@ const inert: Raise = {
   },
 };
 
+const storedInert: Reading = { ...maxStored, raise: inert };
+
 /** Accepts what `decodeLarge` accepts, but only to check or compare it. */
-export const decodeInert = (bytes: Uint8Array): Decoded => decoded(bytes, { ...maxStored, raise: inert });
+export const decodeInert = (bytes: Uint8Array): Decoded => decoded(bytes, storedInert);
 
 /** Returns the value with sorted keys, as an earlier release encodes it. What has no such form is returned as it is. */
 export function canonical(bytes: Uint8Array): Uint8Array {

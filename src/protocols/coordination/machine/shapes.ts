@@ -8,12 +8,15 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxNameLength, maxValueBytes } from './limits.ts';
 
-export const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength));
-
-export const integer = v.pipe(v.number(), v.safeInteger());
+// These are in nearly every command. One check is several times faster than a pipe, and nobody reads its message.
+export const name = v.custom<string>(
+  (input) => typeof input === 'string' && input.length > 0 && input.length <= maxNameLength,
+);
 
 export const whole = (least = 0, most = Number.MAX_SAFE_INTEGER) =>
-  v.pipe(integer, v.minValue(least), v.maxValue(most));
+  v.custom<number>((input) => Number.isSafeInteger(input) && (input as number) >= least && (input as number) <= most);
+
+export const integer = whole(Number.MIN_SAFE_INTEGER);
 
 export const bytes = (most = Number.POSITIVE_INFINITY) =>
   v.custom<Uint8Array>(
@@ -22,9 +25,8 @@ export const bytes = (most = Number.POSITIVE_INFINITY) =>
   );
 
 /** A user's encoded value, or the reference to a large one. */
-export const storedValue = v.pipe(
-  bytes(maxValueBytes),
-  v.check((input) => isStoredValue(input)),
+export const storedValue = v.custom<Uint8Array>(
+  (input) => input instanceof Uint8Array && input.length <= maxValueBytes && isStoredValue(input),
 );
 
 export const isStoredValue = (input: Uint8Array): boolean => referenceIn(input) !== undefined || decodeInert(input).ok;

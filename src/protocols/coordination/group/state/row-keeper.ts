@@ -41,6 +41,8 @@ const retryMs = 500;
 const lingerMs = 2_000;
 const servedLingerMs = 15_000;
 const maxLingering = 16;
+/** Deleting costs a sync, so it waits this long for further checkpoints. */
+const gatherMs = 500;
 /** A restarted replica has this long to resume a copy, before the copied pages count as garbage. */
 const firstScrubMs = 10_000;
 
@@ -140,7 +142,7 @@ export class RowKeeper implements StateKeeper {
     for (const held of this.#held) if (held.seq < seq) held.replacedAt ??= now;
     // The replica got there by executing.
     if (this.#copy !== undefined && this.#copy.seq <= seq) this.#copy = undefined;
-    if (this.#isRunning) this.#collecting.setBy(now);
+    if (this.#isRunning) this.#collecting.setBy(now + gatherMs);
   }
 
   relieve(): Promise<void> | undefined {
