@@ -73,9 +73,11 @@ export function checkCall<const Entries extends v.ObjectEntries, Options extends
   beside: { readonly [Name in keyof Entries]?: unknown } = {},
 ): v.InferOutput<typeof schema> {
   if (options === undefined) return checked(schema, beside);
-  const known: Record<string, true> = {};
-  for (const name in schema.entries) if (!Object.hasOwn(beside, name)) known[name] = true;
-  refuseUnknown(call, options, known);
+  const isOption = (name: string): boolean => Object.hasOwn(schema.entries, name) && !Object.hasOwn(beside, name);
+  if (typeof options !== 'object' || options === null || !Object.keys(options).every(isOption)) {
+    const names = Object.keys(schema.entries).filter(isOption);
+    refuseUnknown(call, options, Object.fromEntries(names.map((name) => [name, true])));
+  }
   return checked(schema, { ...options, ...beside });
 }
 

@@ -100,7 +100,7 @@ export class Accounts {
     const bytes = before + charged;
     const isDue = written === 0 || bytes === 0 || Math.abs(bytes - written) > maxLagBytes;
     if (isDue) this.#write([account, node, reducer, name, bytes, written]);
-    const recent = totals.recent.filter((_, at) => at !== index);
+    const recent = index < 0 ? [...totals.recent] : totals.recent.toSpliced(index, 1);
     if (bytes > 0) recent.push([account, node, reducer, name, bytes, isDue ? bytes : written]);
     if (recent.length > maxRecent) this.#write(recent.shift() as Balance);
     totals.recent = recent;

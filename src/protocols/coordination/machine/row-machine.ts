@@ -19,6 +19,8 @@ import { ValuesReducer } from './values-reducer.ts';
 const writesPerBatch = 2_000;
 /** The usage is announced when it has moved by this many thousandths of the quota. */
 const announcedStep = 50;
+/** The client of work that no command asked for. */
+const nobody = '' as NodeId;
 
 export class RowMachine {
   readonly store: RowStore;
@@ -89,11 +91,12 @@ export class RowMachine {
     const before = store.writes;
     const used = store.totals.bytes;
     let isRefused = false;
-    const answer = this.#attempt(name, (reducer, context) => {
-      const answer = reducer.apply(command, this.#withClient(context, client));
+    const answer = this.#attempt(() => {
+      const [reducer, context] = this.#entry(name, client);
+      const answer = reducer.apply(command, context);
       if (!answer.ok) return answer;
       for (const value of store.values.newlyUsed())
-        this.#values.release(client, value, this.#entry(this.#values.name)[1]);
+        this.#values.release(client, value, this.#entry(this.#values.name, client)[1]);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
       if (store.totals.bytes <= used) return answer;
       const limit = limitFor(reducer.needOf(command), store.totals, () =>
@@ -111,17 +114,9 @@ export class RowMachine {
   }
 
   readonly #forward: RowCommandContext['forward'] = (command, client) => {
-    const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')));
-    return reducer.apply(
-      v.parse(schemaFor(reducer.commands, command.kind), command),
-      this.#withClient(context, client),
-    );
+    const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')), client);
+    return reducer.apply(v.parse(schemaFor(reducer.commands, command.kind), command), context);
   };
-
-  #withClient(context: RowContext, client: NodeId): RowCommandContext {
-    const { time, validators, worked, nextToken, emit, rows, schedule, unschedule } = context;
-    return { time, validators, worked, nextToken, emit, rows, schedule, unschedule, client, forward: this.#forward };
-  }
 
   lose(node: NodeId, epoch: number): void {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));
@@ -159,16 +154,15 @@ export class RowMachine {
 
   /** Runs work that cannot be refused. */
   #transact(name: string, work: (reducer: AnyRowReducer, context: RowContext) => void): void {
-    this.#attempt(name, (reducer, context) => {
-      work(reducer, context);
+    this.#attempt(() => {
+      work(...this.#entry(name, nobody));
       if (!this.store.settle()) throw new Error(`'${name}' wrote a reference to a value that does not exist.`);
       return done();
     });
   }
 
   /** Keeps what `work` did if it succeeds, and takes it back otherwise. */
-  #attempt(name: string, work: (reducer: AnyRowReducer, context: RowContext) => Answer): Answer {
-    const [reducer, context] = this.#entry(name);
+  #attempt(work: () => Answer): Answer {
     const mark = this.#sequencer.mark();
     const takeBack = (): void => {
       this.store.rollBack();
@@ -177,7 +171,7 @@ export class RowMachine {
     };
     let answer: Answer;
     try {
-      answer = work(reducer, context);
+      answer = work();
     } catch (error) {
       if (!(error instanceof FatalApplicationError)) takeBack();
       throw error;
@@ -189,12 +183,15 @@ export class RowMachine {
     return answer;
   }
 
-  #entry(name: string): readonly [AnyRowReducer, RowContext] {
+  #entry(name: string, client: NodeId): readonly [AnyRowReducer, RowCommandContext] {
     const entry = this.#reducers.get(name);
     if (entry === undefined)
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
     const { time, validators } = this.#sequencer;
-    return [entry[0], { ...entry[1], time, validators }];
+    const { worked, nextToken, emit, rows, schedule, unschedule } = entry[1];
+    const forward = this.#forward;
+    // Without a spread, which costs as much as writing a row.
+    return [entry[0], { time, validators, worked, nextToken, emit, rows, schedule, unschedule, client, forward }];
   }
 
   #contextOf(name: string): RowContext {
