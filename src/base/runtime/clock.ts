@@ -32,13 +32,16 @@ export interface Rng {
 
 /** Node.js treats any longer timeout as 1 ms. */
 const longestTimeoutMs = 2 ** 31 - 1;
+/** Node's timers count whole milliseconds, so they fire up to this much too early, and must then be set again. */
+const earlyMs = 2;
+/** From this delay on, a timer rather fires `earlyMs` late than wakes the process twice. */
+const longWaitMs = 100;
 
 export const realClock: Clock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
   after(delayMs, fire) {
     const due = performance.now() + delayMs;
-    // Node's timers count whole milliseconds, so they fire up to two milliseconds early.
     const look = (): void => {
       const leftMs = due - performance.now();
       if (leftMs > 0) set(leftMs);
@@ -50,7 +53,7 @@ export const realClock: Clock = {
       timer.unref?.(); // In a browser it is a number.
     };
     // The delay is negative if the timer became due while the process was paused. Node warns about negative delays.
-    set(Math.max(0, delayMs));
+    set(delayMs >= longWaitMs ? delayMs + earlyMs : Math.max(0, delayMs));
     return { cancel: () => clearTimeout(timer) };
   },
 };
