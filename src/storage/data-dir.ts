@@ -74,6 +74,17 @@ export async function hasOwner(path: string): Promise<boolean> {
   );
 }
 
+/** Reports whether the directory is certainly locked now. Unlike `lockDataDir`, it waits for no thread. */
+export function isHeld(path: string): boolean {
+  try {
+    const lock = lockFile(join(path, lockName));
+    lock?.release();
+    return lock === undefined;
+  } catch {
+    return false; // `lockDataDir` mends the cause, or reports it.
+  }
+}
+
 /**
  * Creates the directory if it is missing, and locks it until `release` is called.
  * Throws `DATA_DIR_LOCKED`, which names the owner, or `DATA_DIR_UNUSABLE`.

@@ -6,7 +6,7 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { backupDataDir, restoreDataDir } from '../../src/node/backup/backup.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
-import { checkLayout, lockDataDir } from '../../src/storage/data-dir.ts';
+import { checkLayout, isHeld, lockDataDir } from '../../src/storage/data-dir.ts';
 import { lookAtDisk } from '../../src/storage/disk-room.ts';
 
 let dir: string;
@@ -20,6 +20,16 @@ const source = new URL('../../src/storage/data-dir.ts', import.meta.url).href;
 const holder = `const { lockDataDir } = await import(${JSON.stringify(source)}); await lockDataDir(dir); setInterval(() => {}, 1000);`;
 
 describe('the lock of a data directory', () => {
+  it('is seen at once, and a look neither takes nor frees it', async () => {
+    const path = join(dir, 'a');
+    expect(isHeld(path)).toBe(false);
+    const lock = await lockDataDir(path);
+    expect([isHeld(path), isHeld(path)]).toEqual([true, true]);
+    await lock.release();
+    expect(isHeld(path)).toBe(false);
+    await (await lockDataDir(path)).release();
+  });
+
   it('creates the directory for its owner, keeps others out while held, and lets them in after', async () => {
     const path = join(dir, 'a', 'b');
     const lock = await lockDataDir(path);

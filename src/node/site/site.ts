@@ -25,7 +25,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import { idOf } from '../../protocols/coordination/group/definition.ts';
-import { type DataDirLock, hasOwner, lockDataDir } from '../../storage/data-dir.ts';
+import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
@@ -265,6 +265,8 @@ async function takeIfFree(path: string): Promise<Taken | undefined> {
 }
 
 export async function isFree(path: string): Promise<boolean> {
+  // Every idle node asks this of the seat every few seconds.
+  if (isHeld(path)) return false;
   const taken = await takeIfFree(path);
   await taken?.lock.release();
   return taken !== undefined;
