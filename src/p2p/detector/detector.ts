@@ -36,6 +36,7 @@ import {
   describeSilence,
   extendedTimeoutMs,
   linkSubject,
+  mayProbeAt,
   newWatch,
   nextTurn,
   redialAt,
@@ -316,7 +317,7 @@ export class FailureDetector {
   }
 
   #probeInTurn(watch: Watch): void {
-    if (watch.nextAt > this.#now) return;
+    if (mayProbeAt(watch) > this.#now) return;
     if (watch.awaiting) {
       watch.misses += 1;
       this.#emit({ type: 'look', peer: watch.subject.id });
@@ -337,10 +338,14 @@ export class FailureDetector {
     watch.heardAt = this.#now;
     watch.mutedSince = undefined;
     watch.proven = true;
-    if (!this.hearingIsNews(peer)) return;
-    this.#absolve(watch);
-    watch.refutations = 0;
-    if (watch.linked) watch.nextAt = nextTurn(watch.subject, this.#now);
+    const isNews = this.hearingIsNews(peer);
+    if (isNews) {
+      this.#absolve(watch);
+      watch.refutations = 0;
+    }
+    if (!watch.linked) return;
+    if (!watch.named) watch.nextAt = this.#now + quietMs;
+    else if (isNews) watch.nextAt = nextTurn(watch.subject, this.#now);
   }
 
   /** Retracts any suspicion or accusation of the node, and resets its silence. */

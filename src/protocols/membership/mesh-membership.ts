@@ -413,7 +413,7 @@ export class MeshMembership implements Membership {
     this.#keeper.recompute();
     const needed = new Set([
       ...observers,
-      ...this.#view.rings.subjectsOf(this.self),
+      ...this.#watchList.wanted,
       ...this.#driver.detector.watched(),
       ...relayPeers(this.#view, this.self, this.#network.peers()),
       ...gossiping,

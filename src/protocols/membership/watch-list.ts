@@ -35,7 +35,6 @@ export class WatchList {
   /** What the last reported subjects were computed from. Most changes of the view leave it the same. */
   #basis = '';
   #unrestSince: number | undefined;
-  /** The nodes that this node observes according to the rings. */
   #wanted: readonly NodeId[] = [];
   #ringsVersion = -1;
   #timer: Timer | undefined;
@@ -46,6 +45,11 @@ export class WatchList {
     this.#self = self;
     this.#clock = clock;
     this.#onSubjects = onSubjects;
+  }
+
+  /** The nodes that this node observes according to the rings, also those that it does not watch yet. */
+  get wanted(): readonly NodeId[] {
+    return this.#wanted;
   }
 
   /**

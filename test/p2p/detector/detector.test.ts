@@ -574,6 +574,46 @@ test('accused ones are found out anew after a recheck', () => {
   expect(bench.said('retract', x)).toHaveLength(1);
 });
 
+test('whatever wakes the node, each turn gets one probe, at most 300 ms early', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(600), { minLength: 40, maxLength: 80 }), (pauses) => {
+      const bench = watching();
+      for (const pauseMs of pauses) {
+        bench.run(pauseMs);
+        bench.give({ type: 'frame', peer: x, frame: { type: 'probe', seq: 1, lagMs: 0 } });
+      }
+      // The turns of `c` are at 900 ms of each period.
+      const early = bench.said('probe', c).map((at, turn) => 10_900 + 2_000 * turn - at);
+      expect(early.length).toBeGreaterThanOrEqual(Math.floor((bench.now - 8_900) / 2_000));
+      expect(early.filter((ms) => ms < 0 || ms > 300)).toEqual([]);
+    }),
+    { numRuns: 30 },
+  );
+});
+
+test('a probe that is nearly due goes out with the ack for another node', () => {
+  const bench = new Bench();
+  bench.connect(x, a);
+  bench.watch(x);
+  bench.answering = new Set([x, a]);
+  bench.run(3_650);
+  bench.log.length = 0;
+  bench.now = 3_750;
+  bench.give({ type: 'frame', peer: a, frame: { type: 'probe', seq: 1, lagMs: 0 } });
+  expect(bench.log).toEqual(['3750 ack a', '3750 probe x']);
+});
+
+test('the probes of an observer put off the look at its connection, so that it wakes nobody', () => {
+  const bench = new Bench();
+  bench.connect(a);
+  for (let at = 0; at < 20_000; at += 400) {
+    bench.now = at;
+    const probe = { type: 'frame', peer: a, frame: { type: 'probe', seq: 1, lagMs: 0 } } as const;
+    bench.give(at % 2_000 === 0 ? probe : { type: 'tick', lateMs: 0 });
+    expect(bench.detector.nextWakeAt()).toBe(at + 500);
+  }
+});
+
 test('observers of one subject probe it every 400 ms together, and a lone one often enough', () => {
   expect([1, 2, 3, 4, 5].map(probePeriodMs)).toEqual([800, 800, 1_200, 1_600, 2_000]);
 });
