@@ -197,15 +197,17 @@ say(
   `an update is seen by all nodes: p50 ${quantile(updates, 0.5)?.toFixed(1)} ms, p99 ${quantile(updates, 0.99)?.toFixed(1)} ms`,
 );
 
-await delay(25_000); // Lets the nodes close the extra connections that they opened while joining.
+// A node closes the extra connections that it opened while joining a minute after their last use.
+await delay(75_000);
 const idleMs = 20_000;
+const measuredNodes = nodeCount - victim.nodes;
 const [usageBefore, bytesBefore, idleFrom] = [await usage(), loopbackBytes(), machineNow()];
 await delay(idleMs);
 const [usageAfter, bytesAfter, idleTo] = [await usage(), loopbackBytes(), machineNow()];
-const idleCpu = ((usageAfter.cpuMs - usageBefore.cpuMs) / (idleTo - idleFrom) / nodeCount) * 100;
+const idleCpu = ((usageAfter.cpuMs - usageBefore.cpuMs) / (idleTo - idleFrom) / measuredNodes) * 100;
 const idleBytes = (bytesAfter - bytesBefore) / ((idleTo - idleFrom) / 1_000) / nodeCount;
 say(
-  `idle: ${idleCpu.toFixed(3)} % of a core and ${whole(idleBytes)} B/s on the wire per node, ${(usageAfter.rss / 1e6 / nodeCount).toFixed(1)} MB`,
+  `idle: ${idleCpu.toFixed(3)} % of a core and ${whole(idleBytes)} B/s on the wire per node, ${(usageAfter.rss / 1e6 / measuredNodes).toFixed(1)} MB`,
 );
 
 const idOf = (host: Host): string => (host.all('started')[0] as Of<'started'>).id;
@@ -249,7 +251,7 @@ const figures = {
   pause8sBystanderVerdicts: bystanders,
   idleCpuPercentPerNode: idleCpu,
   idleBytesPerSecPerNode: idleBytes,
-  rssMBPerNode: usageAfter.rss / 1e6 / nodeCount,
+  rssMBPerNode: usageAfter.rss / 1e6 / measuredNodes,
   convergedAgents: usageAfter.agents,
 };
 for (const host of hosts.filter((one) => one !== victim)) host.send({ type: 'stop' });

@@ -73,7 +73,7 @@ export async function measureSerf(count: number): Promise<Record<string, number 
     }
 
     await delay(5_000);
-    const idleMs = 10_000;
+    const idleMs = 20_000;
     const before = mean((agent) => agent.cpuMs());
     await delay(idleMs);
     const serfIdleCpuPercentPerNode = ((mean((agent) => agent.cpuMs()) - before) / idleMs) * 100;
