@@ -51,9 +51,9 @@ export const rootOf = (doc: Y.Doc): Y.Map<Uint8Array> => doc.getMap<Uint8Array>(
 
 /** Writes entries in one transaction, and returns the resulting update. An `undefined` value deletes its key. */
 export function writeEntries(doc: Y.Doc, entries: Iterable<readonly [string, Uint8Array | undefined]>): Uint8Array {
-  let update = new Uint8Array([0, 0]);
+  let update: Uint8Array = Uint8Array.of(0, 0);
   const capture = (bytes: Uint8Array): void => {
-    update = new Uint8Array(bytes);
+    update = bytes;
   };
   doc.on('update', capture);
   try {

@@ -92,9 +92,10 @@ export function readEnvelope(bytes: Uint8Array, mesh: Uint8Array): Envelope | st
 }
 
 function envelopeOf(
-  header: Header,
+  header: Pick<Header, 'kind' | 'store' | 'epoch' | 'seq'>,
   bytes: Uint8Array,
   payloadHash = sha256(bytes.subarray(envelopeOverheadBytes)),
+  hash = contentHash(bytes, payloadHash),
 ): Envelope {
   const { kind, store, epoch, seq } = header;
   return {
@@ -104,9 +105,9 @@ function envelopeOf(
     seq,
     bytes,
     payloadHash,
+    hash,
     authorKey: bytes.subarray(19, 51),
     previous: bytes.subarray(67, headerBytes),
-    hash: contentHash(bytes, payloadHash),
     signature: bytes.subarray(headerBytes, envelopeOverheadBytes),
     payload: bytes.subarray(envelopeOverheadBytes),
   };
@@ -114,7 +115,7 @@ function envelopeOf(
 
 /** Returns the envelope on a copy of its bytes. Received bytes are usually a view into a larger buffer. */
 export function copyEnvelope(envelope: Envelope): Envelope {
-  return envelopeOf(envelope, new Uint8Array(envelope.bytes), envelope.payloadHash);
+  return envelopeOf(envelope, new Uint8Array(envelope.bytes), envelope.payloadHash, envelope.hash);
 }
 
 function readHeader(bytes: Uint8Array, mesh: Uint8Array): Header | string {
@@ -185,7 +186,7 @@ export function sealEnvelope(draft: Draft, identity: Pick<Identity, 'publicKey' 
   bytes.set(draft.payload, envelopeOverheadBytes);
   const payloadHash = sha256(draft.payload);
   bytes.set(identity.sign(signedContent(bytes, payloadHash)), headerBytes);
-  return envelopeOf({ ...draft, authorKey: identity.publicKey }, bytes, payloadHash);
+  return envelopeOf(draft, bytes, payloadHash);
 }
 
 /** Verifies the author's signature; about 95 µs. `key` must be the key of `authorKey`. */

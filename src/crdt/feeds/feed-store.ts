@@ -29,7 +29,7 @@ import type { FeedChange, FeedHead, Feeds, StoreName } from './feeds.ts';
 import { defaultFeedLimits, type FeedLimits } from './limits.ts';
 import { OwnFeed } from './own-feed.ts';
 import { accusedKey, equivocationProof, isProof, type Misbehaviour, verifyProof } from './proof.ts';
-import { type Acceptance, isBefore, type Position, Replicas } from './replicas.ts';
+import { type Acceptance, isBefore, named, type Position, Replicas } from './replicas.ts';
 
 /** The result of processing received bytes. */
 export type Outcome =
@@ -177,7 +177,7 @@ export class FeedStore implements Feeds {
     const wasDirty = feed.dirty;
     const changed = change(feed);
     if (changed === undefined) return;
-    this.#events.emit('change', [{ author: this.self, store, ...changed }]);
+    this.#events.emit('change', named(this.self, store, [changed]));
     if (!wasDirty) this.#events.emit('dirty', { store });
   }
 

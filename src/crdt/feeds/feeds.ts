@@ -50,6 +50,9 @@ export interface Feeds {
   /** Returns the authors that have a feed in `store`, except quarantined ones. */
   authors(store: StoreName): Iterable<NodeId>;
   head(author: NodeId, store: StoreName): FeedHead | undefined;
-  /** Calls `listener` after each change, including local writes. The changes of one envelope arrive in one call. */
+  /**
+   * Calls `listener` after each change, including local writes. The changes of one envelope arrive in one call, and
+   * all changes of a call have the same author.
+   */
   onChange(listener: (changes: readonly FeedChange[]) => void): () => void;
 }

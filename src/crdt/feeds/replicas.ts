@@ -398,6 +398,6 @@ function contradiction(log: FeedLog, envelope: Envelope): KeptEnvelope | undefin
   return undefined;
 }
 
-function named(author: NodeId, store: StoreName, changes: readonly EntryChange[]): FeedChange[] {
+export function named(author: NodeId, store: StoreName, changes: readonly EntryChange[]): FeedChange[] {
   return changes.map(({ key, value, previous }) => ({ author, store, key, value, previous }));
 }

@@ -25,6 +25,8 @@ export function gossipOptions(topics: readonly string[]): Partial<GossipsubOpts>
     fallbackToFloodsub: false,
     // A node sends its own messages to all neighbours: it has only 8 to 12, and the first hop is the slowest.
     floodPublish: true,
+    // A message is encoded once, not once for each neighbour.
+    batchPublish: true,
     // The first node of a mesh has no other to publish to, which is not an error.
     allowPublishToZeroTopicPeers: true,
     ignoreDuplicatePublishError: true,

@@ -80,12 +80,11 @@ export class ViewKeeper {
   }
 
   #onFeedChanges(changes: readonly FeedChange[]): void {
-    const ours = changes.filter(({ store }) => store === 'members');
-    if (ours.length === 0) return;
-    for (const [author, changed] of Map.groupBy(ours, (change) => change.author)) {
-      const keys = changed.map(({ key }) => key);
-      this.#apply(author, author === this.#host.feeds.self ? keys : this.#pace.admit(author, keys));
-    }
+    const author = changes[0]?.author;
+    const keys: string[] = [];
+    for (const { store, key } of changes) if (store === 'members') keys.push(key);
+    if (author === undefined || keys.length === 0) return;
+    this.#apply(author, author === this.#host.feeds.self ? keys : this.#pace.admit(author, keys));
     this.recompute();
   }
 

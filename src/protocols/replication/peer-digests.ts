@@ -77,5 +77,6 @@ export class PeerDigests {
 }
 
 function textOf(digest: Uint8Array): string {
-  return String.fromCharCode(...digest);
+  // Spreading would go through an iterator.
+  return Reflect.apply(String.fromCharCode, undefined, digest) as string;
 }

@@ -72,11 +72,10 @@ export class LivingFeeds {
   }
 
   #onFeedChanges(changes: readonly FeedChange[]): void {
-    const ours = changes.filter(({ store }) => store === this.#parts.store);
-    for (const [author, changed] of Map.groupBy(ours, (change) => change.author)) {
-      const keys = changed.map(({ key }) => key);
-      this.read(author, keys);
-    }
+    const author = changes[0]?.author;
+    const keys: string[] = [];
+    for (const { store, key } of changes) if (store === this.#parts.store) keys.push(key);
+    if (author !== undefined && keys.length > 0) this.read(author, keys);
   }
 
   /** Shows, hides or forgets an author according to its current state. Returns whether the author has a feed. */
