@@ -53,9 +53,9 @@ const mutations: readonly Mutation[] = [
   {
     name: 'log written after sending',
     file: 'replica.ts',
-    find: '  return turn.effects;',
+    find: '  return effects;',
     replace:
-      "  const sends = turn.effects.filter(({ type }) => type === 'send');\n  return [...sends, ...turn.effects.filter(({ type }) => type !== 'send')];",
+      "  const sends = effects.filter(({ type }) => type === 'send');\n  return [...sends, ...effects.filter(({ type }) => type !== 'send')];",
   },
   {
     name: 'lowest view wins in a new view',
@@ -245,7 +245,7 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: 'reads do not wait for what was promised',
-    file: 'execution.ts',
+    file: 'reads.ts',
     find: 'after: state.promised };',
     replace: 'after: 0 };',
   },
@@ -311,8 +311,8 @@ const mutations: readonly Mutation[] = [
   {
     name: 'f + 1 stuck replicas are not joined',
     file: 'view-change.ts',
-    find: 'weak > 1 && wanting >= weak',
-    replace: 'weak > 1 && wanting < 0',
+    find: 'if (weak === 1 || others < weak)',
+    replace: 'if (weak > 0 || others < weak)',
   },
   {
     name: 'a checkpoint signed before what it covers is written down',
@@ -331,6 +331,42 @@ const mutations: readonly Mutation[] = [
     file: 'transfer.ts',
     find: 'if (!good && !asked) return;',
     replace: 'if (!asked) return;',
+  },
+  {
+    name: 'held messages have no alarm',
+    file: 'replica.ts',
+    find: 'Math.min(resumeAt, state.packing.dueAt, ',
+    replace: 'Math.min(resumeAt, ',
+  },
+  {
+    name: 'held messages wait for the end of a stream',
+    file: 'packing.ts',
+    find: ' || now.monotonicMs >= packing.dueAt',
+    replace: '',
+  },
+  {
+    name: 'held messages are overtaken',
+    file: 'packing.ts',
+    find: 'if (to.includes(id)) release(id);',
+    replace: 'if (to.includes(id)) continue;',
+  },
+  {
+    name: 'held messages although a validator has failed',
+    file: 'packing.ts',
+    find: ' || needsSpares(state)',
+    replace: '',
+  },
+  {
+    name: 'held messages count as a slow network',
+    file: 'normal-case.ts',
+    find: ' && isPrompt(state);',
+    replace: ';',
+  },
+  {
+    name: 'held messages keep a read waiting',
+    file: 'replica.ts',
+    find: 'hurry(turn.state); ',
+    replace: '',
   },
 ];
 
