@@ -370,6 +370,13 @@ const mutations: readonly Mutation[] = [
     replace: ';',
   },
   {
+    name: 'held messages are left out although the client waits',
+    seenBy: 'packing.test.ts',
+    file: 'packing.ts',
+    find: 'message.number <= session.acknowledged;',
+    replace: 'message.number <= session.acknowledged + 1;',
+  },
+  {
     name: 'held messages keep a read waiting',
     seenBy: 'packing.test.ts',
     file: 'replica.ts',

@@ -6,8 +6,9 @@
  * form the quorum, and the first f + 1 of them reply. The others are *spares*. What is meant for them, and what only
  * tells a validator of a decision that it need not report, waits for the next message to the same peer, or for `holdMs`.
  *
- * Nothing is left out, and each peer gets its messages in order. To the protocol this is a network that is slower by at
- * most `holdMs`, so neither safety nor liveness depends on this file. Each replica decides by itself.
+ * Each peer gets its messages in order, and all of them except replies that it has acknowledged meanwhile. To the
+ * protocol this is a network that is slower by at most `holdMs`, so neither safety nor liveness depends on this file.
+ * Each replica decides by itself.
  *
  * A replica sends everything at once:
  * - after a pause, a read, or a request of a backup's own client, until `promptBatches` batches have passed;
@@ -58,38 +59,51 @@ export function hurry({ packing, options }: ReplicaState, batches = options.prom
 }
 
 /** Records a proposal that this replica has accepted. */
-export function noteAccepted({ state, now }: Turn, seq: number, { requests }: Batch): void {
-  const { packing, group, options } = state;
+export function noteAccepted(turn: Turn, seq: number, { requests }: Batch): void {
+  const { state, now } = turn;
+  const { packing, group } = state;
   const primary = primaryOf(group, state.view);
-  const isAfterPause = now.monotonicMs - packing.acceptedAt >= options.holdMs;
   // A backup's own client reads that backup's state.
-  if (isAfterPause || requests.some(({ client }) => client !== primary && isValidator(group, client))) hurry(state);
+  if (isPaused(turn) || requests.some(({ client }) => client !== primary && isValidator(group, client))) hurry(state);
   else if (seq % probeEvery === 0 || needsSpares(state)) hurry(state, 1);
   packing.promptFor = Math.max(0, packing.promptFor - 1);
   packing.acceptedAt = now.monotonicMs;
 }
 
+/** Returns true if no batch has come for a while. A spare gets its batches only once in `holdMs`. */
+function isPaused({ state, now }: Turn): boolean {
+  return now.monotonicMs - state.packing.acceptedAt >= state.options.holdMs * (isSpare(state, state.self) ? 2 : 1);
+}
+
 /** Returns true if a validator that is no spare has not voted for the last executed batch yet. */
 function needsSpares(state: ReplicaState): boolean {
+  if (isSpare(state, state.self)) return false; // It gets those votes late anyway.
   const commits = state.log.slots.get(state.replicated.executed)?.commits;
   return state.group.validators.some((id) => id !== state.self && !isSpare(state, id) && commits?.has(id) !== true);
 }
 
 export const isPrompt = ({ packing }: ReplicaState): boolean => packing.promptFor > 0;
 
-function isHolding({ state, now }: Turn): boolean {
-  const { packing, options, group } = state;
-  if (isPrompt(state) || !state.active || state.suspecting) return false;
-  if (now.monotonicMs - packing.acceptedAt >= options.holdMs) return false;
-  // A spare gets its messages together, so its answers leave together anyway.
-  return group.validators.length > 1 && isValidator(group, state.self) && !isSpare(state, state.self);
+function isHolding(turn: Turn): boolean {
+  const { state } = turn;
+  const { group, self, active, suspecting } = state;
+  if (isPrompt(state) || !active || suspecting || group.validators.length === 1) return false;
+  return isValidator(group, self) && !isPaused(turn);
 }
 
 function canWait(state: ReplicaState, to: NodeId, { type }: Message): boolean {
   const repliers = weakQuorumOf(state.group);
+  if (type === 'reply') return to !== state.self && rankOf(state, state.self) >= repliers;
+  // A spare gets its messages together, so its votes leave together anyway.
+  if (isSpare(state, state.self)) return false;
   if (type === 'prePrepare' || type === 'prepare') return isSpare(state, to);
-  if (type === 'commit') return rankOf(state, to) >= repliers;
-  return type === 'reply' && to !== state.self && rankOf(state, state.self) >= repliers;
+  return type === 'commit' && rankOf(state, to) >= repliers;
+}
+
+function isAcknowledged({ replicated }: ReplicaState, message: Message): boolean {
+  if (message.type !== 'reply') return false;
+  const session = replicated.sessions.sessions.get(message.client);
+  return session?.id === message.session && message.number <= session.acknowledged;
 }
 
 function sizeOf(message: Message): number {
@@ -106,7 +120,9 @@ export function pack(turn: Turn): Effect[] {
   if (!holds && held.size === 0) return turn.effects;
   const effects: Effect[] = [];
   const release = (to: NodeId): void => {
-    for (const message of held.get(to) ?? []) effects.push({ type: 'send', to: [to], message });
+    for (const message of held.get(to) ?? []) {
+      if (!isAcknowledged(state, message)) effects.push({ type: 'send', to: [to], message });
+    }
     held.delete(to);
   };
   const isOver = !holds || now.monotonicMs >= packing.dueAt || packing.bytes >= maxHeldBytes;

@@ -32,7 +32,7 @@ import {
 import { sliceCost } from './pacing.ts';
 import { hurry, pack } from './packing.ts';
 import { onRead } from './reads.ts';
-import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
+import { armSuspicion, epochEnd, executedBy, isPrimary, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
 import { onCatchUp, onFetched, onFetchState, onStatePart, onStored } from './transfer.ts';
 import type { Accepted } from './validate.ts';
@@ -82,8 +82,8 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
   noteHeard(turn, from);
   switch (message.type) {
     case 'request':
-      // A backup that forwards a request measures how long the proposal takes, or is the only one that its client hears.
-      if (from !== message.client) hurry(turn.state, 1);
+      // A backup that gets a request measures how long the proposal takes, or is the only one that its client hears.
+      if (from !== message.client || !isPrimary(turn.state)) hurry(turn.state, 1);
       onRequest(turn, from, message);
       break;
     case 'prePrepare':
