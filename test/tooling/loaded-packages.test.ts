@@ -58,6 +58,14 @@ it('a node of a cluster loads libp2p, and neither MCP nor OpenTelemetry', async 
   expect(packages.filter((name) => /^@modelcontextprotocol|^@opentelemetry|^zod$/.test(name))).toEqual([]);
 });
 
+it('TLS is not loaded with the network, but soon after the start, although no peer has come', async () => {
+  const start = `const mesh = await quorate.createMesh({ mode: 'cluster', listen: ['/ip4/127.0.0.1/tcp/0'] });`;
+  const network = `import { Libp2pNetwork } from '${new URL('../../src/p2p/libp2p/network.ts', import.meta.url)}';`;
+  const idle = `await new Promise((resolve) => setTimeout(resolve, 1_500)); await mesh.stop();`;
+  expect(await packagesOf(...program('index', `${start} ${idle}`))).toContain('@libp2p/tls');
+  expect(await packagesOf('--input-type=module', '--eval', network)).not.toContain('@libp2p/tls');
+});
+
 it('commands that only ask a node load three packages', async () => {
   const node = spawn(process.execPath, [cli, 'up', '--listen', '127.0.0.1:0'], { env, stdio: 'ignore' });
   const ended = once(node, 'exit');

@@ -1,15 +1,43 @@
 /** The encryption protocols that a node offers, in order of preference. */
 
-import type { Clock } from '../../base/runtime/clock.ts';
+import type { ConnectionEncrypter, Startable } from '@libp2p/interface';
+import type { TLSComponents } from '@libp2p/tls';
+import { type Clock, realClock, type Timer } from '../../base/runtime/clock.ts';
 import { hasLibp2pTls } from '../../base/runtimes.ts';
 import { loadedWhenUsed, notingWrongPeer, withBoundedMuxerChoice } from './encrypters.ts';
 import { withoutEmptyFrames } from './noise-frames.ts';
 
-const tls = (clock: Clock) => loadedWhenUsed('/tls/1.0.0', async () => (await import('./tls.ts')).guardedTls(clock));
+/**
+ * A node starts without TLS, which has 250 modules, but loads it after this time even if no peer has come. Much later,
+ * the package may have been replaced, or the process may have no file descriptor left.
+ */
+const loadTlsAfterMs = 1_000;
+
+function tls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter & Startable {
+  const load = async () => (await import('./tls.ts')).guardedTls(clock);
+  const create = withBoundedMuxerChoice(notingWrongPeer(loadedWhenUsed('/tls/1.0.0', load)));
+  return (components) => {
+    let timer: Timer | undefined;
+    let loading: Promise<unknown> | undefined;
+    return {
+      ...create(components),
+      start() {
+        timer = realClock.after(loadTlsAfterMs, () => {
+          loading = load().catch(() => undefined); // Each connection reports the failure.
+        });
+      },
+      async stop() {
+        timer?.cancel();
+        await loading;
+      },
+    };
+  };
+}
+
 /** For peers without libp2p's TLS: pages in a browser, and Deno. */
 const noise = loadedWhenUsed('/noise', async () => (await import('@libp2p/noise')).noise());
 
 export const encryptions = (clock: Clock) => [
-  ...(hasLibp2pTls() ? [withBoundedMuxerChoice(notingWrongPeer(tls(clock)))] : []),
+  ...(hasLibp2pTls() ? [tls(clock)] : []),
   withBoundedMuxerChoice(notingWrongPeer(withoutEmptyFrames(noise))),
 ];

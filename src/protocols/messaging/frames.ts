@@ -331,7 +331,7 @@ function readFrame(isHere: (agent: AgentId) => boolean): Frame {
   switch (type) {
     case frameType.request:
     case frameType.cast:
-      return { type, id: reader.u32(), remainingMs: readRemaining(), ...readMessage(isHere) };
+      return readMessage(type, reader.u32(), readRemaining(), isHere);
     case frameType.reply: {
       const id = reader.u32();
       return { type, id, head: readHead(), value: reader.value() };
@@ -354,7 +354,8 @@ function readFrame(isHere: (agent: AgentId) => boolean): Frame {
     case frameType.open: {
       const remaining = reader.u32();
       const remainingMs = remaining === noBound ? Number.POSITIVE_INFINITY : remaining;
-      return { type, remainingMs, credit: reader.u32(), ...readMessage(isHere) };
+      const { id: credit, ...request } = readMessage(type, reader.u32(), remainingMs, isHere);
+      return { ...request, credit };
     }
     case frameType.failed:
       return { type, error: readError() };
@@ -377,12 +378,20 @@ function readHead(): ReplyHead | undefined {
   return flags === 0 ? undefined : { epoch: reader.u64(), seq: reader.u64() };
 }
 
-/** Reads the fields that request, cast and open frames share. */
-function readMessage(isHere: (agent: AgentId) => boolean): Omit<RequestFrame, 'remainingMs'> {
+/** Reads the fields that request, cast and open frames share. One literal, because a spread is slow for each call. */
+function readMessage<Type>(
+  type: Type,
+  id: number,
+  remainingMs: number,
+  isHere: (agent: AgentId) => boolean,
+): RequestFrame & { readonly type: Type; readonly id: number } {
   const flags = reader.u8();
   if (flags > 63) throw new MalformedFrame('Unknown flags.');
   const agent = readAgent();
   return {
+    type,
+    id,
+    remainingMs,
     agent,
     method: flags & flag.method ? reader.text(maxMethodBytes) : '',
     idempotencyKey: flags & flag.key ? reader.text(maxKeyBytes) : undefined,

@@ -18,6 +18,8 @@ export class PeerQuotas {
   }
 
   of(peer: NodeId): Quota {
+    // Not in `free`: deleting and adding an entry for each call makes the map build its table anew.
+    for (const [other, held] of this.#held) if (held === 0) this.#held.delete(other);
     const left = (): number => this.#most - (this.#held.get(peer) ?? 0);
     return {
       get left() {
@@ -30,9 +32,7 @@ export class PeerQuotas {
         return true;
       },
       free: (amount) => {
-        const held = (this.#held.get(peer) ?? 0) - amount;
-        if (held > 0) this.#held.set(peer, held);
-        else this.#held.delete(peer);
+        this.#held.set(peer, Math.max(0, (this.#held.get(peer) ?? 0) - amount));
       },
     };
   }
