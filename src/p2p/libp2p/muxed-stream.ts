@@ -4,7 +4,7 @@
  * Invariant. The buffered bytes plus the bytes that the peer may still send never exceed the window.
  * Small chunks are merged, so the buffer uses about as much memory as it holds data.
  */
-import type { Logger, MessageStreamDirection } from '@libp2p/interface';
+import { type Logger, type MessageStreamDirection, StreamMessageEvent } from '@libp2p/interface';
 import { AbstractStream, type SendResult } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import type { Allowance } from '../limits/allowance.ts';
@@ -102,6 +102,13 @@ export class MuxedStream extends AbstractStream {
       this.readBuffer.consume(waiting.length);
       this.#read(waiting);
     }
+    // An event for each frame, also if they came in one packet. The base class dispatches the last.
+    while (this.readStatus === 'readable' && this.listenerCount('message') > 0) {
+      const [piece] = this.readBuffer;
+      if (piece === undefined || piece.length === this.readBuffer.byteLength) break;
+      this.readBuffer.consume(piece.length);
+      this.dispatchEvent(new StreamMessageEvent(piece));
+    }
     super.dispatchReadBuffer();
     this.#reopenWindow();
   }
@@ -130,7 +137,7 @@ export class MuxedStream extends AbstractStream {
 
   override send(data: Bytes): boolean {
     const length = data.byteLength;
-    if (!needsNoQueue(this, length, this.#sendWindow)) return super.send(data);
+    if (!needsNoQueue(this, length, Math.min(this.#sendWindow, this.maxMessageSize ?? length))) return super.send(data);
     this.#sendWindow -= length;
     this.writableNeedsDrain = !this.#write(frameTypes.data, 0, length, data);
     return !this.writableNeedsDrain;
