@@ -13,6 +13,7 @@ import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { benchArguments, quantile, report } from './harness.ts';
 import type { FromHost, ToHost } from './mesh/host.ts';
+import { idleCpuPercent } from './mesh/idle.ts';
 import { measureSerf } from './mesh/serf.ts';
 
 const nodesPerProcess = 10;
@@ -167,7 +168,7 @@ function loopbackBytes(): number {
   return Number(line?.trim().split(/\s+/)[9] ?? Number.NaN);
 }
 
-async function usage(): Promise<{ cpuMs: number; rss: number; agents: number }> {
+async function usage(): Promise<{ cpuMs: number[]; rss: number; agents: number }> {
   const reports: Of<'usage'>[] = [];
   for (const host of hosts.filter((one) => one !== victim)) {
     const before = host.all('usage').length;
@@ -176,7 +177,7 @@ async function usage(): Promise<{ cpuMs: number; rss: number; agents: number }> 
     reports.push(host.all('usage')[before] as Of<'usage'>);
   }
   return {
-    cpuMs: reports.reduce((sum, one) => sum + one.cpuMs, 0),
+    cpuMs: reports.map((one) => one.cpuMs),
     rss: reports.reduce((sum, one) => sum + one.rss, 0),
     agents: Math.min(...reports.map((one) => one.agents)),
   };
@@ -198,13 +199,11 @@ say(
 );
 
 // A node closes the extra connections that it opened while joining a minute after their last use.
-await delay(75_000);
-const idleMs = 20_000;
+await delay(65_000);
 const measuredNodes = nodeCount - victim.nodes;
-const [usageBefore, bytesBefore, idleFrom] = [await usage(), loopbackBytes(), machineNow()];
-await delay(idleMs);
+const [bytesBefore, idleFrom] = [loopbackBytes(), machineNow()];
+const idleCpu = (await idleCpuPercent(async () => (await usage()).cpuMs)) / measuredNodes;
 const [usageAfter, bytesAfter, idleTo] = [await usage(), loopbackBytes(), machineNow()];
-const idleCpu = ((usageAfter.cpuMs - usageBefore.cpuMs) / (idleTo - idleFrom) / measuredNodes) * 100;
 const idleBytes = (bytesAfter - bytesBefore) / ((idleTo - idleFrom) / 1_000) / nodeCount;
 say(
   `idle: ${idleCpu.toFixed(3)} % of a core and ${whole(idleBytes)} B/s on the wire per node, ${(usageAfter.rss / 1e6 / measuredNodes).toFixed(1)} MB`,

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { quantile } from '../harness.ts';
+import { idleCpuPercent } from './idle.ts';
 
 /** Below the ephemeral port range, where connections of other Serf agents could take a port at any moment. */
 const firstPort = 21_000;
@@ -73,10 +74,7 @@ export async function measureSerf(count: number): Promise<Record<string, number 
     }
 
     await delay(5_000);
-    const idleMs = 20_000;
-    const before = mean((agent) => agent.cpuMs());
-    await delay(idleMs);
-    const serfIdleCpuPercentPerNode = ((mean((agent) => agent.cpuMs()) - before) / idleMs) * 100;
+    const serfIdleCpuPercentPerNode = (await idleCpuPercent(() => agents.map((agent) => agent.cpuMs()))) / count;
     const serfRssMBPerNode = mean((agent) => agent.rssMB());
 
     const killedAt = performance.now();
