@@ -37,7 +37,7 @@ test.each(seeds(3))(
           }
           return input;
         },
-        { concurrency: 2, leaseMs },
+        { concurrency: seed % 2 === 0 ? 6 : 2, leaseMs },
       );
     };
 

@@ -441,7 +441,7 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   }),
   make('tasks.exchange', {
     ...{ queue: name, id, fits: fc.constant([]), leaseMs: ms, epoch: whole(2), count: whole(3) },
-    ended: fc.array(fc.tuple(name, fc.integer({ min: 1, max: 50 }), stored), { maxLength: 2 }),
+    ended: fc.array(fc.tuple(whole(50), fc.integer({ min: 1, max: 50 }), stored), { maxLength: 2 }),
   }),
   make('tasks.pause', { queue: name, paused: fc.constantFrom(true, false, false) }),
   make(

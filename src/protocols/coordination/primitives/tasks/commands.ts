@@ -144,7 +144,8 @@ export const taskCommands = v.variant('kind', [
   v.strictObject({
     kind: v.literal('tasks.exchange'),
     ...taker,
-    ended: v.pipe(v.array(v.strictTuple([key, held.token, storedValue])), v.maxLength(maxExchanged)),
+    /** The number, token and result of each task. */
+    ended: v.pipe(v.array(v.strictTuple([whole(), held.token, storedValue])), v.maxLength(maxExchanged)),
     count: whole(0, maxExchanged),
   }),
   /** Removes the worker from the wait list, and releases its tasks. With `token`, only that one. */
@@ -298,14 +299,15 @@ const takenTask = v.strictTuple([
   v.number(),
   bytes(),
   knownNode,
+  v.number(),
   v.optional(v.partial(v.pick(taskRecord, ['failures', 'losses', 'maxLosses', 'trace', 'group', 'position', 'note']))),
 ]);
 export type TakenTask =
-  v.InferInput<typeof takenTask> | [key: string, token: number, input: Uint8Array, addedBy: NodeId];
+  v.InferInput<typeof takenTask> | [key: string, token: number, input: Uint8Array, addedBy: NodeId, number: number];
 
 /**
  * For each of the first ended tasks, why it was lost, or undefined if it is finished. The others were left alone. Then
- * the key, token, input and adder of each task that was taken.
+ * the key, token, input, adder and number of each task that was taken.
  */
 export const exchangeReply = v.strictTuple([v.array(v.optional(v.string())), v.array(takenTask)]);
 

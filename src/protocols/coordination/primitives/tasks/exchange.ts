@@ -22,9 +22,16 @@ export function exchange(store: TaskStore, command: Exchange, node: NodeId): Ans
   const { queue, ended } = command;
   loseProcesses(store, node, command.epoch - 1);
   const losses: Value[] = [];
-  for (const [key, token, result] of ended) {
+  for (const [number, token, result] of ended) {
     if (store.steps <= 0 && losses.length > 0) break;
-    const answer = applyAsHolder(store, { kind: 'tasks.finish', queue, key, token, result }, node);
+    const found = store.task(number);
+    const task = found?.queue === queue ? found : undefined;
+    const answer = applyAsHolder(
+      store,
+      task,
+      { kind: 'tasks.finish', queue, key: task?.key ?? '', token, result },
+      node,
+    );
     losses.push(answer.ok ? undefined : answer.data['reason']);
   }
   // The workers that wait come first for what these tasks held back.
@@ -55,7 +62,7 @@ function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: numb
     else hold(store, task, holderFor(task, holder), leaseMs, {}, taken.length === 0);
     const one = takenOf(rows, task);
     bytes +=
-      fixedBytes + 3 * (task.key.length + (task.group?.length ?? 0)) + one[2].length + (one[4]?.note?.length ?? 0);
+      fixedBytes + 3 * (task.key.length + (task.group?.length ?? 0)) + one[2].length + (one[5]?.note?.length ?? 0);
     taken.push(one);
   }
   return taken;
@@ -63,7 +70,7 @@ function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: numb
 
 function takenOf(rows: RowReader, task: Task): TakenTask {
   const { failures, losses, maxLosses, trace, group, position, noteBy } = task;
-  const usual = [task.key, task.token, inputOf(rows, task), task.addedBy] as const;
+  const usual = [task.key, task.token, inputOf(rows, task), task.addedBy, task.number] as const;
   if (failures + losses === 0 && (trace ?? group ?? position ?? noteBy) === undefined) return [...usual];
   const note = noteBy === undefined ? undefined : (rows.get(remarks, [task.number, 'note']) as Uint8Array);
   const rest = Object.entries({ failures, losses, maxLosses, trace, group, position, note });

@@ -32,12 +32,13 @@ const giveBackMs = 1_000;
 const fetchMs = 60_000;
 
 /** What a worker needs of a task. */
-export type TakenRecord = Pick<TaskRecord, 'key' | 'token' | 'input' | 'addedBy'> & NonNullable<TakenTask[4]>;
+export type TakenRecord = Pick<TaskRecord, 'key' | 'token' | 'input' | 'addedBy' | 'number'> &
+  NonNullable<TakenTask[5]>;
 
 /** The pool that runs a task. It must call `keep` when the first renewal is due. */
 export interface Slots {
   /** Sends a result with the next exchange. If this gives undefined, now or later, the task must send it itself. */
-  carry(task: HeldTask, result: Uint8Array): Promise<Answer | undefined> | undefined;
+  carry(task: HeldTask, number: number, result: Uint8Array): Promise<Answer | undefined> | undefined;
   onLost(task: HeldTask): void;
 }
 
@@ -365,7 +366,11 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   async #conclude(command: Sent | undefined): Promise<void> {
     if (command === undefined) throw this.#loss.signal.reason;
     if (this.#isHandedOver && command.kind === 'tasks.finish') {
-      const answer = await this.#parts.slots?.carry(this as HeldTask, command['result'] as Uint8Array);
+      const answer = await this.#parts.slots?.carry(
+        this as HeldTask,
+        this.#record.number,
+        command['result'] as Uint8Array,
+      );
       if (answer !== undefined) return void this.#accepted(answer);
     }
     const options = { ...this.#patiently, need: 'open' } as const;

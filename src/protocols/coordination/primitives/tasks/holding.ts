@@ -17,8 +17,7 @@ type HolderCommand = CommandOf<'renew' | 'finish' | 'fail' | 'giveBack' | 'ask'>
 /** The longest time for which a task that was given back is kept from workers. */
 const givenBackMs = 1_000;
 
-export function applyAsHolder(store: TaskStore, command: HolderCommand, node: NodeId): Answer {
-  const task = store.find(command.queue, command.key);
+export function applyAsHolder(store: TaskStore, task: Task | undefined, command: HolderCommand, node: NodeId): Answer {
   if (task === undefined) return refused('GRANT_LOST', { reason: 'unknown' });
   const { former } = task;
   if (former?.node === node && task.token === command.token && mayGoOn(store, task, command))

@@ -128,7 +128,7 @@ function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
     case 'tasks.deleteEnded':
       return deleteEnded(store, command);
     default:
-      return applyAsHolder(store, command, node);
+      return applyAsHolder(store, store.find(command.queue, command.key), command, node);
   }
 }
 

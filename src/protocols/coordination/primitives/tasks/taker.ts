@@ -32,8 +32,8 @@ export type Held = Map<HeldTask, boolean>;
 /** A result that goes with an exchange. */
 export interface Report {
   readonly task: HeldTask;
+  readonly number: number;
   readonly result: Uint8Array;
-  readonly bytes: number;
   /** Without an answer, the task sends its result itself. That is safe even if the exchange runs too. */
   settle(answer?: Answer): void;
 }
@@ -226,7 +226,7 @@ export class Taker<Input, Result> {
   }
 
   async #exchange(worker: object, { reports, count }: Batch, within: OrderingOptions): Promise<TakenRecord[]> {
-    const ended = reports.map(({ task, result }) => [task.key, task.token, result]);
+    const ended = reports.map(({ task, number, result }) => [number, task.token, result]);
     const answer = await this.#tools.client.submit({ kind: 'tasks.exchange', ...worker, ended, count }, within);
     // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
     const [losses, tasks] =
@@ -236,7 +236,7 @@ export class Taker<Input, Result> {
       if (at >= losses.length) report.settle();
       else report.settle(reason === undefined ? finished : { ok: false, code: 'GRANT_LOST', data: { reason } });
     });
-    return tasks.map(([key, token, input, addedBy, rest]) => ({ key, token, input, addedBy, ...rest }));
+    return tasks.map(([key, token, input, addedBy, number, rest]) => ({ key, token, input, addedBy, number, ...rest }));
   }
 
   /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next in line. */

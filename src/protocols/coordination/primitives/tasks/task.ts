@@ -248,7 +248,9 @@ function fieldsOf(task: Task) {
 
 export function pack(task: Task): Value {
   const fields = fieldsOf(task);
-  return fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1);
+  let length: number = fields.length;
+  while (fields[length - 1] === undefined) length -= 1;
+  return fields.slice(0, length);
 }
 
 export function readTask(rows: RowReader, number: number): Task | undefined {

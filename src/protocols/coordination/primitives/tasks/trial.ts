@@ -7,7 +7,7 @@ import type { TakenTask } from './commands.ts';
 /** How long a suspect may keep a worker from other tasks. */
 const patienceMs = 250;
 
-type Suspect = Pick<NonNullable<TakenTask[4]>, 'losses' | 'maxLosses'>;
+type Suspect = Pick<NonNullable<TakenTask[5]>, 'losses' | 'maxLosses'>;
 
 export class Trial {
   readonly #tools: CoordinationTools;

@@ -18,7 +18,7 @@ import type { HeldTask, Slots } from './held-task.ts';
 import type { Batch, Report, Taker } from './taker.ts';
 import type { TakeOptions } from './tasks.ts';
 
-/** How many bytes of results and keys go with one exchange. Its criteria may need half of a command. */
+/** How many bytes of results go with one exchange. Its criteria may need half of a command. */
 const maxReportBytes = 24 * 1024;
 /** How long a lost task keeps its slot if its work goes on, in milliseconds. As in `hasLeft`. */
 const heedMs = 5_000;
@@ -86,15 +86,14 @@ export class WorkerPool<Input, Result> implements Slots {
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
 
-  carry(task: HeldTask, result: Uint8Array): Promise<Answer | undefined> | undefined {
-    const bytes = result.length + 3 * task.key.length + 16;
-    if (bytes > maxReportBytes || !this.#parts.tools.client.isKnownUpgraded) return undefined;
+  carry(task: HeldTask, number: number, result: Uint8Array): Promise<Answer | undefined> | undefined {
+    if (result.length > maxReportBytes || !this.#parts.tools.client.isKnownUpgraded) return undefined;
     return new Promise((resolve) => {
       const settle = (answer?: Answer): void => {
         if (answer === undefined && this.#open.has(task)) this.#busy.add(task);
         resolve(answer);
       };
-      this.#reports.push({ task, result, bytes, settle });
+      this.#reports.push({ task, number, result, settle });
       this.#stir?.();
     });
   }
@@ -131,7 +130,7 @@ export class WorkerPool<Input, Result> implements Slots {
   #batch(most: number, free: number): Batch {
     let [length, bytes] = [0, 0];
     for (const report of this.#reports) {
-      bytes += report.bytes;
+      bytes += report.result.length;
       if (length === most || bytes > maxReportBytes) break;
       length += 1;
     }

@@ -1,7 +1,7 @@
 /** The command that finishes and takes many tasks. */
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import type { TakenTask } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
+import type { TakenTask, TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { runs } from '../../../../simulation/seeds.ts';
 import { day, encode, type Fields, idOf, nothing, Replica } from './replica.ts';
 import { play, steps } from './steps.ts';
@@ -9,7 +9,7 @@ import { play, steps } from './steps.ts';
 type Reply = [losses: (string | undefined)[], tasks: TakenTask[]];
 
 function exchange(replica: Replica, id: number, count: number, ended: readonly TakenTask[] = [], more: Fields = {}) {
-  const results = ended.map(([key, token]) => [key, token, encode('result')]);
+  const results = ended.map(([, token, , , number]) => [number, token, encode('result')]);
   const worker = { id: idOf(id), fits: [], leaseMs: 20_000, epoch: 1 };
   const told = replica.tell('eve', 'exchange', { ...worker, ended: results, count, ...more });
   expect(told).toHaveLength(1);
@@ -88,6 +88,16 @@ it('a retry is due even at the very time when the lease would have ended', () =>
   replica.tell('eve', 'fail', { key, token, error: 'no', retry: true });
   replica.pass(20_000);
   expect(replica.counts()).toEqual({ ready: 1 });
+});
+
+it('finishes no task of another queue or node', () => {
+  const replica = new Replica();
+  replica.addMany(2, 't');
+  const [, held] = exchange(replica, 1, 1);
+  const { key, token, input, addedBy, number } = replica.take('bob') as TaskRecord;
+  expect(exchange(replica, 2, 0, held, { queue: 'other' })[0]).toEqual(['unknown']);
+  expect(exchange(replica, 3, 0, [[key, token, input, addedBy, number]])[0]).toEqual(['expired']);
+  expect(replica.counts()).toEqual({ running: 2 });
 });
 
 it('takes no more than fits its answer', () => {
