@@ -20,6 +20,8 @@ import type { TakeOptions } from './tasks.ts';
 
 /** How many bytes of results go with one exchange. Its criteria may need half of a command. */
 const maxReportBytes = 24 * 1024;
+/** Working off this many tasks takes a validator longer than the shortest timer. */
+const leastStaggered = 16;
 /** How long a lost task keeps its slot if its work goes on, in milliseconds. As in `hasLeft`. */
 const heedMs = 5_000;
 
@@ -51,6 +53,8 @@ export class WorkerPool<Input, Result> implements Slots {
   #asked = 0;
   #exchanges = 0;
   #isWaiting = false;
+  /** Set while a second exchange waits for a later turn of the event loop. */
+  #stagger: Timer | undefined;
   /** For how many more free slots the queue is likely to have tasks. */
   #credit: number;
   /** Makes `run` look at the slots again. */
@@ -83,6 +87,7 @@ export class WorkerPool<Input, Result> implements Slots {
     }
     this.#over.removeEventListener('abort', stir);
     this.#renewing.cancel();
+    this.#stagger?.cancel();
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
 
@@ -116,15 +121,30 @@ export class WorkerPool<Input, Result> implements Slots {
     const { concurrency, tools } = this.#parts;
     // Format 5 has no exchange, and takes one task with each command.
     const most = tools.client.isKnownUpgraded ? Math.min(Math.ceil(concurrency / 2), maxExchanged) : 1;
-    for (;;) {
+    for (let sent = 0; ; ) {
       const free = concurrency - this.#busy.size - this.#asked;
       const hasReports = this.#reports.length > 0;
-      if (!hasReports && free > 0 && !this.#isWaiting && (free === 1 || this.#credit + this.#exchanges === 0))
+      if (!hasReports && free > 0 && !this.#isWaiting && (free === 1 || this.#credit + this.#exchanges === 0)) {
         void this.#take(undefined);
-      else if (this.#exchanges * most < concurrency && (hasReports || Math.min(free, this.#credit) > 0))
-        void this.#take(this.#batch(most, free));
-      else return;
+        continue;
+      }
+      if (this.#exchanges * most >= concurrency || !(hasReports || Math.min(free, this.#credit) > 0)) return;
+      if (this.#exchanges === 1 && this.#staggers(sent)) return;
+      const batch = this.#batch(most, free);
+      sent = batch.count;
+      void this.#take(batch);
     }
+  }
+
+  /** Commands of one turn are ordered and answered together. Worker and validators would then be idle in turn. */
+  #staggers(justSent: number): boolean {
+    if (justSent >= leastStaggered) {
+      this.#stagger ??= this.#parts.tools.clock.after(0, () => {
+        this.#stagger = undefined;
+        this.#stir?.();
+      });
+    }
+    return this.#stagger !== undefined;
   }
 
   #batch(most: number, free: number): Batch {
