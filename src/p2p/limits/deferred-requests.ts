@@ -17,8 +17,10 @@ const deferMs = 4;
 /** The spare time of one turn, in milliseconds. */
 const sliceMs = 2;
 
+export type RequestHandler = (peer: NodeId, request: Uint8Array) => void;
+
 interface Line {
-  readonly requests: (readonly [bytes: number, run: () => void])[];
+  readonly requests: (readonly [request: Uint8Array, run: RequestHandler])[];
   bytes: number;
   hasOverflowed: boolean;
 }
@@ -41,18 +43,19 @@ export class DeferredRequests {
   }
 
   /** Runs a request now or soon, in the order of arrival. Returns false if it is dropped. */
-  serve(peer: NodeId, bytes: number, run: () => void): boolean {
+  serve(peer: NodeId, request: Uint8Array, run: RequestHandler): boolean {
     if (!this.#lines.has(peer) && this.allows(peer)) {
-      this.#budget.measure(peer, run);
+      this.#budget.measure(peer, () => run(peer, request));
       return true;
     }
     const line = this.#lines.get(peer) ?? { requests: [], bytes: 0, hasOverflowed: false };
-    if (line.requests.length === maxDeferred || line.bytes + bytes > maxDeferredBytes) {
+    if (line.requests.length === maxDeferred || line.bytes + request.length > maxDeferredBytes) {
       line.hasOverflowed = true;
       return false;
     }
-    line.requests.push([bytes, run]);
-    line.bytes += bytes;
+    // A copy, because a view would keep all that arrived with it in memory.
+    line.requests.push([new Uint8Array(request), run]);
+    line.bytes += request.length;
     this.#lines.set(peer, line);
     this.#alarm.setBy(this.#clock.now() + deferMs);
     return true;
@@ -81,11 +84,11 @@ export class DeferredRequests {
   #resume(): void {
     for (const [peer, line] of this.#lines) {
       if (!this.allows(peer)) continue;
-      const [bytes, run] = line.requests.shift() as Line['requests'][number];
-      line.bytes -= bytes;
+      const [request, run] = line.requests.shift() as Line['requests'][number];
+      line.bytes -= request.length;
       this.#lines.delete(peer);
       if (line.requests.length > 0) this.#lines.set(peer, line);
-      this.#budget.measure(peer, run);
+      this.#budget.measure(peer, () => run(peer, request));
     }
     this.#alarm.set(this.#lines.size > 0 ? this.#clock.now() + deferMs : Number.POSITIVE_INFINITY);
   }

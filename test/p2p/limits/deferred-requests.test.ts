@@ -11,7 +11,8 @@ function overShare() {
   const budget = new InboundBudget(clock);
   budget.charge(busy, 380);
   const [requests, served] = [new DeferredRequests(budget, clock), [] as unknown[]];
-  const ask = (peer: NodeId, name: unknown, bytes = 1) => requests.serve(peer, bytes, () => void served.push(name));
+  const ask = (peer: NodeId, name: unknown, bytes = 1) =>
+    requests.serve(peer, new Uint8Array(bytes), () => void served.push(name));
   return { clock, requests, served, ask };
 }
 
@@ -33,7 +34,7 @@ function withSpareTime() {
   const due: (() => void)[] = [];
   const requests = new DeferredRequests(budget, clock, (run) => void due.push(run));
   const ask = (peer: NodeId, count = 1) => {
-    for (let n = 0; n < count; n++) requests.serve(peer, 1, () => void served.push(peer));
+    for (let n = 0; n < count; n++) requests.serve(peer, new Uint8Array(1), () => void served.push(peer));
   };
   /** Returns whose requests were served in the next turn. */
   const turn = () => {
@@ -65,6 +66,14 @@ test('a peer that floods gets no spare time', () => {
   const { ask, turn } = withSpareTime();
   ask(busy, 3_000);
   expect(turn()).toEqual([]);
+});
+
+test('a waiting request does not keep the buffer in which it arrived', async () => {
+  const { clock, requests } = overShare();
+  const kept: number[] = [];
+  requests.serve(busy, new Uint8Array(1 << 16).subarray(0, 9), (_, { buffer }) => void kept.push(buffer.byteLength));
+  await clock.advance(100);
+  expect(kept).toEqual([9]);
 });
 
 test('a flood is dropped, by number and by size, and nothing runs after a stop', async () => {

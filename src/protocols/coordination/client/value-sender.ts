@@ -212,7 +212,9 @@ function* reporting<T>(work: Sliced<T>, onStep: () => void): Sliced<T> {
 function hasLarge(part: unknown): boolean {
   if (typeof part !== 'object' || part === null) return false;
   if (part instanceof Uint8Array) return part.length > maxValueBytes;
-  return (Array.isArray(part) ? part : Object.values(part)).some(hasLarge);
+  if (Array.isArray(part)) return part.some(hasLarge);
+  for (const key in part) if (hasLarge((part as Sent)[key])) return true;
+  return false;
 }
 
 /** Returns a command, or a part of one, with each large value replaced. */

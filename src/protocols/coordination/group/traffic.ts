@@ -8,7 +8,7 @@ import type { Identity } from '../../../base/identity/identity.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
-import { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts';
+import { DeferredRequests, type RequestHandler } from '../../../p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
@@ -127,7 +127,7 @@ export class GroupTraffic {
       ...common,
       protocol: groupProtocol + parts.protocolSuffix,
       maxFrameBytes: maxGroupFrameBytes,
-      onFrame: (from, bytes) => this.#onFrame(from, bytes),
+      onFrame: (from, bytes) => this.#serve(from, 'coordination', bytes, this.#passFrame),
       onOpened: parts.onOpened,
       onClosed: (peer) => {
         if (isValidator(peer)) this.#frames.open(peer);
@@ -192,22 +192,21 @@ export class GroupTraffic {
   }
 
   #onMessage(from: NodeId, bytes: Uint8Array): void {
-    const number = bytes[0] ?? 0;
-    if (questions.has(number)) this.#serve(from, 'agreement', bytes, () => this.#parts.onMessage(from, bytes, number));
-    else this.#parts.onMessage(from, bytes, number);
+    if (questions.has(bytes[0] ?? 0)) this.#serve(from, 'agreement', bytes, this.#passMessage);
+    else this.#passMessage(from, bytes);
   }
 
-  #onFrame(from: NodeId, bytes: Uint8Array): void {
-    this.#serve(from, 'coordination', bytes, () => {
-      const frame = decodeGroupFrame(bytes);
-      if (frame === undefined) this.refuse(from, 'malformed');
-      else this.#parts.onFrame(from, frame);
-    });
-  }
+  readonly #passMessage = (from: NodeId, bytes: Uint8Array): void => this.#parts.onMessage(from, bytes, bytes[0] ?? 0);
 
-  #serve(from: NodeId, what: string, { length }: Uint8Array, run: () => void): void {
-    if (from === this.#parts.self) run();
-    else if (!this.requests.serve(from, length, run)) this.count(`${what}: more than its share`);
+  readonly #passFrame = (from: NodeId, bytes: Uint8Array): void => {
+    const frame = decodeGroupFrame(bytes);
+    if (frame === undefined) this.refuse(from, 'malformed');
+    else this.#parts.onFrame(from, frame);
+  };
+
+  #serve(from: NodeId, what: string, bytes: Uint8Array, run: RequestHandler): void {
+    if (from === this.#parts.self) run(from, bytes);
+    else if (!this.requests.serve(from, bytes, run)) this.count(`${what}: more than its share`);
   }
 
   #chargeAnswer(to: NodeId, bytes: Uint8Array): void {
