@@ -34,9 +34,10 @@ export class Waves {
     else if (this.#held.push(wake) === 1) this.#runLater();
   }
 
-  /** Ends the wave, because its commands leave. */
-  onSending(): void {
-    if (this.#woken >= leastCallers) {
+  /** Ends the wave, because its commands leave. `mayOverlap` is false if all validators run on this thread. */
+  onSending(mayOverlap: boolean): void {
+    if (!mayOverlap) this.#size = Number.POSITIVE_INFINITY;
+    else if (this.#woken >= leastCallers) {
       // Callers may have waited for something else. Such a wave must not outweigh many others.
       const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, waveMs / leastCallers);
       this.#callerMs += (callerMs - this.#callerMs) / 4;

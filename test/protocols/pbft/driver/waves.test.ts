@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Waves } from '../../../../src/protocols/pbft/driver/waves.ts';
 
 /** Lets a crowd get ten replies. Returns the commands of each request after the last one. */
-function requestsOf(callers: number, callerMs: number) {
+function requestsOf(callers: number, callerMs: number, mayOverlap = true) {
   let now = 0;
   const due: (() => void)[] = [];
   const waves = new Waves({ now: () => now }, (run) => void due.push(run));
@@ -15,7 +15,7 @@ function requestsOf(callers: number, callerMs: number) {
       const turn = due.splice(0);
       if (gathered.length > 0) {
         now += gathered.length * callerMs;
-        waves.onSending();
+        waves.onSending(mayOverlap);
         requests.push(gathered.splice(0));
       }
       for (const run of turn) run();
@@ -24,6 +24,10 @@ function requestsOf(callers: number, callerMs: number) {
   expect(requests.flat()).toEqual(Array.from({ length: callers }, (_, caller) => caller));
   return requests.map(({ length }) => length);
 }
+
+test('a crowd stays together if its validator runs on the same thread', () => {
+  expect(requestsOf(64, 0.1, false)).toEqual([64]);
+});
 
 test.each([
   { callers: 1, callerMs: 5, requests: [1] },
