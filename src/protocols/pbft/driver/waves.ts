@@ -9,7 +9,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 
 /** A wave is a multiple of this many callers, so that no request is tiny. */
 const leastCallers = 32;
-/** How long a wave may keep this thread busy, in milliseconds. About twice what a request costs both sides. */
+/** How long a wave keeps this thread busy at least, in milliseconds. About twice what a request costs both sides. */
 const waveMs = 1;
 
 export class Waves {
@@ -39,9 +39,9 @@ export class Waves {
     if (!mayOverlap) this.#size = Number.POSITIVE_INFINITY;
     else if (this.#woken >= leastCallers) {
       // Callers may have waited for something else. Such a wave must not outweigh many others.
-      const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, waveMs / leastCallers);
+      const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, (2 * waveMs) / leastCallers);
       this.#callerMs += (callerMs - this.#callerMs) / 4;
-      this.#size = leastCallers * Math.max(1, Math.floor(waveMs / (leastCallers * this.#callerMs)));
+      this.#size = leastCallers * Math.ceil(waveMs / (leastCallers * this.#callerMs));
     }
     this.#woken = 0;
   }

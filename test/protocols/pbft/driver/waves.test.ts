@@ -31,9 +31,9 @@ test('a crowd stays together if its validator runs on the same thread', () => {
 
 test.each([
   { callers: 1, callerMs: 5, requests: [1] },
-  { callers: 64, callerMs: 0.008, requests: [64] },
+  { callers: 64, callerMs: 0.025, requests: [64] },
   { callers: 64, callerMs: 0.1, requests: [32, 32] },
-  { callers: 300, callerMs: 0.007, requests: [128, 128, 44] },
+  { callers: 300, callerMs: 0.007, requests: [160, 140] },
   { callers: 300, callerMs: 0, requests: [300] },
 ])('$callers callers that work for $callerMs ms each send $requests, in order', ({ callers, callerMs, requests }) => {
   expect(requestsOf(callers, callerMs)).toEqual(requests);
