@@ -91,6 +91,7 @@ export class MuxedStream extends AbstractStream {
 
   #joinPieces(): void {
     this.#pieces = 1;
+    if (this.readBuffer.byteLength === 0) return;
     const joined = this.readBuffer.slice();
     this.readBuffer.consume(joined.length);
     this.readBuffer.append(joined);
@@ -105,7 +106,7 @@ export class MuxedStream extends AbstractStream {
     // An event for each frame, also if they came in one packet. The base class dispatches the last.
     while (this.readStatus === 'readable' && this.listenerCount('message') > 0) {
       const [piece] = this.readBuffer;
-      if (piece === undefined || piece.length === this.readBuffer.byteLength) break;
+      if (!piece?.length || piece.length === this.readBuffer.byteLength) break;
       this.readBuffer.consume(piece.length);
       this.dispatchEvent(new StreamMessageEvent(piece));
     }
