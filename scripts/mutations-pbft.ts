@@ -16,8 +16,6 @@ interface Mutation {
   readonly replace: string;
   /** The adversary that the simulation meets it with; all kinds, and none, where not given. */
   readonly against?: string;
-  /** The one file of scenarios to run, for a bug that costs only time. The simulation cannot see those. */
-  readonly seenBy?: string;
 }
 
 const mutations: readonly Mutation[] = [
@@ -55,9 +53,9 @@ const mutations: readonly Mutation[] = [
   {
     name: 'log written after sending',
     file: 'replica.ts',
-    find: '  return effects;',
+    find: '  return turn.effects;',
     replace:
-      "  const sends = effects.filter(({ type }) => type === 'send');\n  return [...sends, ...effects.filter(({ type }) => type !== 'send')];",
+      "  const sends = turn.effects.filter(({ type }) => type === 'send');\n  return [...sends, ...turn.effects.filter(({ type }) => type !== 'send')];",
   },
   {
     name: 'lowest view wins in a new view',
@@ -334,55 +332,6 @@ const mutations: readonly Mutation[] = [
     find: 'if (!good && !asked) return;',
     replace: 'if (!asked) return;',
   },
-  {
-    name: 'held messages have no alarm',
-    seenBy: 'packing.test.ts',
-    file: 'replica.ts',
-    find: 'Math.min(resumeAt, state.packing.dueAt, ',
-    replace: 'Math.min(resumeAt, ',
-  },
-  {
-    name: 'held messages wait for the end of a stream',
-    seenBy: 'packing.test.ts',
-    file: 'packing.ts',
-    find: ' || now.monotonicMs >= packing.dueAt',
-    replace: '',
-  },
-  {
-    name: 'held messages are overtaken',
-    seenBy: 'packing.test.ts',
-    file: 'packing.ts',
-    find: 'if (to.includes(id)) release(id);',
-    replace: 'if (to.includes(id)) continue;',
-  },
-  {
-    name: 'held messages although a validator has failed',
-    seenBy: 'packing.test.ts',
-    file: 'packing.ts',
-    find: ' || needsSpares(state)',
-    replace: '',
-  },
-  {
-    name: 'held messages count as a slow network',
-    seenBy: 'packing.test.ts',
-    file: 'normal-case.ts',
-    find: ' && isPrompt(state);',
-    replace: ';',
-  },
-  {
-    name: 'held messages are left out although the client waits',
-    seenBy: 'packing.test.ts',
-    file: 'packing.ts',
-    find: 'message.number <= session.acknowledged;',
-    replace: 'message.number <= session.acknowledged + 1;',
-  },
-  {
-    name: 'held messages keep a read waiting',
-    seenBy: 'packing.test.ts',
-    file: 'replica.ts',
-    find: 'hurry(turn.state); ',
-    replace: '',
-  },
 ];
 
 const { values } = parseArgs({
@@ -411,7 +360,7 @@ function run(args: readonly string[]): string | undefined {
 const vitest = join('node_modules', 'vitest', 'vitest.mjs');
 const suites = {
   simulation: ['scripts/soak-pbft.ts', '--seeds', '100000', '--seconds', values.seconds, '--brief'],
-  scenarios: (file = '') => [vitest, 'run', '--bail=1', `test/protocols/pbft/${file}`],
+  scenarios: [vitest, 'run', '--bail=1', 'test/protocols/pbft'],
 };
 let survivors = 0;
 try {
@@ -429,8 +378,8 @@ try {
       original.replace(mutation.find, () => mutation.replace),
     );
     const against = mutation.against === undefined ? [] : ['--only', mutation.against];
-    const bySimulation = mutation.seenBy === undefined ? run([...suites.simulation, ...against]) : undefined;
-    const byScenarios = bySimulation === undefined || values.both ? run(suites.scenarios(mutation.seenBy)) : undefined;
+    const bySimulation = run([...suites.simulation, ...against]);
+    const byScenarios = bySimulation === undefined || values.both ? run(suites.scenarios) : undefined;
     writeFileSync(path, original);
     const caught = bySimulation ?? byScenarios;
     if (caught === undefined) survivors++;

@@ -260,7 +260,6 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['wait for the primary, longest', 'maxTimeoutMs', 'ReplicaOptions'],
     ['interval of status messages while there is work', 'statusIntervalMs'],
     ['interval of status messages otherwise', 'idleStatusMs'],
-    ['a message that no decision needs waits at most', 'holdMs', 'ReplicaOptions'],
     ['batches in flight; one more for each 100 ms that the last one takes', 'maxInFlight', 'ReplicaOptions'],
     ["difference of a proposed time from the validator's clock", 'maxClockSkewMs'],
     ['requests waiting at a validator', 'maxPending', 'ReplicaOptions'],

@@ -33,7 +33,6 @@ import {
   type Request,
 } from './messages.ts';
 import { costOfRequest, isOverdrawn, needsFiller, sliceCost } from './pacing.ts';
-import { isPrompt, noteAccepted } from './packing.ts';
 import { admit, excuseHeldBack, longestWait, markProposed, takeRequests } from './pending.ts';
 import { standingOf } from './sessions.ts';
 import {
@@ -194,7 +193,6 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
   slot.doubted = undefined;
   slot.batches.set(digest, batch);
   dropUnneededBatches(slot);
-  noteAccepted(turn, seq, batch);
   const message: PrePrepare = { ...proposal, type: 'prePrepare', batch };
   // Sending before the sync lets the backups work in parallel with this disk. A restarted primary may have lost its
   // last proposal, and must not propose again. It detects a restart by a non-empty log, so its very first proposal
@@ -298,8 +296,7 @@ function checkCommitted(turn: Turn, slot: Slot, view: number, digest: Digest): v
 /** Records the time per network hop from proposal to commit. The primary also counts the hop of its pre-prepare. */
 function learnPace({ state, now }: Turn, { acceptedAt }: Slot): void {
   const links = (preparesNeededBy(state.group) > 0 ? 2 : 1) + (isPrimary(state) ? 1 : 0);
-  // Votes that are held back would pass for a slow network, and give a slow primary more time.
-  const isMeasured = state.group.validators.length > 1 && Number.isFinite(acceptedAt) && isPrompt(state);
+  const isMeasured = state.group.validators.length > 1 && Number.isFinite(acceptedAt);
   if (isMeasured) noteRound(state.pace, (now.monotonicMs - acceptedAt) / links, now.monotonicMs, acceptedAt);
 }
 

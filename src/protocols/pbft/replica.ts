@@ -30,9 +30,8 @@ import {
   resumeCommits,
 } from './normal-case.ts';
 import { sliceCost } from './pacing.ts';
-import { hurry, pack } from './packing.ts';
 import { onRead } from './reads.ts';
-import { armSuspicion, epochEnd, executedBy, isPrimary, isSilent, type ReplicaState, type Turn } from './state.ts';
+import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
 import { onCatchUp, onFetched, onFetchState, onStatePart, onStored } from './transfer.ts';
 import type { Accepted } from './validate.ts';
@@ -59,9 +58,8 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   checkViewTimeout(turn);
   if (state.statusAt <= now.monotonicMs) tick(turn);
   advance(turn);
-  const effects = pack(turn);
-  setAlarm(turn, effects);
-  return effects;
+  setAlarm(turn);
+  return turn.effects;
 }
 
 /** Resumes steps for which the previous run had enough votes. Other validators resend their own votes. */
@@ -82,8 +80,6 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
   noteHeard(turn, from);
   switch (message.type) {
     case 'request':
-      // A backup that gets a request measures how long the proposal takes, or is the only one that its client hears.
-      if (from !== message.client || !isPrimary(turn.state)) hurry(turn.state, 1);
       onRequest(turn, from, message);
       break;
     case 'prePrepare':
@@ -127,7 +123,6 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
       onStatePart(turn, from, message.part, message.seq, message.bytes);
       break;
     case 'read':
-      hurry(turn.state); // The other validators answer only what they know to be decided.
       onRead(turn, from, message);
       break;
     case 'reply':
@@ -160,14 +155,14 @@ function advance(turn: Turn): void {
 }
 
 /** Sets the single alarm to the earliest deadline. */
-function setAlarm(turn: Turn, effects: Effect[]): void {
-  const { state, now } = turn;
+function setAlarm(turn: Turn): void {
+  const { state, now, effects } = turn;
   const soon = now.monotonicMs + state.options.statusIntervalMs;
   if (state.statusAt > soon && isBusy(state)) state.statusAt = soon;
   const viewDue = state.suspecting ? undefined : state.active ? state.suspectAt : state.newViewDue;
   // More batches may be ready. They wait until the driver has done its other work.
   const resumeAt = turn.spent >= sliceCost ? now.monotonicMs : state.statusAt;
-  const atMs = Math.min(resumeAt, state.packing.dueAt, viewDue ?? Number.POSITIVE_INFINITY);
+  const atMs = Math.min(resumeAt, viewDue ?? Number.POSITIVE_INFINITY);
   if (atMs === state.wakeAt && atMs > now.monotonicMs) return;
   state.wakeAt = atMs;
   effects.push({ type: 'wake', atMs });

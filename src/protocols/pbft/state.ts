@@ -17,7 +17,6 @@ import {
 } from './group.ts';
 import { createLog, type Log } from './log.ts';
 import type { CatchUp, Checkpoint, CheckpointProof, Digest, Message, NewView, Read, ViewChange } from './messages.ts';
-import { createPacking, type Packing } from './packing.ts';
 import { createPending, type Pending } from './pending.ts';
 import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from './replicated.ts';
 import type { ValidationContext } from './validate.ts';
@@ -40,10 +39,6 @@ export interface ReplicaOptions {
   readonly statusGapMs: number;
   /** The most batches in flight. At this limit requests accumulate; a lone request never waits. */
   readonly maxInFlight: number;
-  /** The longest that a message is held back which no decision waits for (packing.ts). */
-  readonly holdMs: number;
-  /** Messages are held back only after this many batches without a pause or a read. */
-  readonly promptBatches: number;
   /** A proposal is rejected if its time differs from this replica's estimate by more than this. */
   readonly maxClockSkewMs: number;
   readonly maxPending: number;
@@ -60,8 +55,6 @@ const defaultOptions: ReplicaOptions = {
   idleStatusMs: 1_000,
   statusGapMs: 5,
   maxInFlight: 2,
-  holdMs: 20,
-  promptBatches: 16,
   maxClockSkewMs: 5_000,
   maxPending: 4_096,
   maxPendingBytes: 64 << 20,
@@ -193,7 +186,6 @@ export interface ReplicaState extends Timekeeping {
   /** The highest sequence that this replica voted to commit. Reads wait until it is executed. */
   promised: number;
   readonly pending: Pending;
-  readonly packing: Packing;
   reads: WaitingRead[];
   readonly peers: Map<NodeId, Peer>;
   /** When to check whether a request has waited too long. */
@@ -274,7 +266,6 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     nextSeq: 1,
     promised: 0,
     pending: createPending(),
-    packing: createPacking(),
     reads: [],
     peers: new Map(),
     suspectAt: undefined,

@@ -77,8 +77,7 @@ export class Table {
       ),
       application: this.#options.application?.() ?? new Ledger(),
       parameters: { checkpointInterval: 4, window: 8, chunkBytes: 64, sessionWindow: 8, ...parameters },
-      // Time stands still between the steps of a test, so a message that is held back would never be sent.
-      options: { requestTimeoutMs: 200, statusIntervalMs: 50, maxInFlight: 8, promptBatches: 1e9, ...options },
+      options: { requestTimeoutMs: 200, statusIntervalMs: 50, maxInFlight: 8, ...options },
     };
   }
 

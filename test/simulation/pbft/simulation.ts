@@ -113,8 +113,6 @@ export class Simulation {
         idleStatusMs: 400,
         maxInFlight: plan.maxInFlight,
         maxPending: 256,
-        // Commands are sparse here. With these, half of the runs hold messages back most of the time.
-        ...(plan.seed % 2 === 0 && { holdMs: 100, promptBatches: 1 }),
       },
     };
   }
