@@ -4,10 +4,10 @@
  * more. Two that act together do no harm, since a command names the version that it was computed for.
  */
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { Turns } from '../../base/runtime/turns.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
-import { eventLoopYielder } from '../../protocols/coordination/primitives/tasks/worker-pool.ts';
 import { isAlarm } from './alarm-names.ts';
 import { planOf } from './calendar.ts';
 import { AgentCaller, type CallerParts } from './calls.ts';
@@ -87,7 +87,7 @@ export class ScheduleDriver {
   /** After a failure it waits for the next reminder. */
   async #fireAll(): Promise<void> {
     const { client, clock, onError } = this.#parts.tools;
-    const rest = eventLoopYielder(clock);
+    const turns = new Turns(clock);
     this.#isFiring = true;
     try {
       while (this.#isDue && this.#duty !== undefined) {
@@ -95,7 +95,7 @@ export class ScheduleDriver {
         const due = understood(dueSchedules, accepted(await client.query({ kind: 'schedules.due' })));
         await Promise.all(due.map((one) => this.#fire(one)));
         if (due.length > 0) this.#isDue = true;
-        await rest();
+        await turns.wait();
       }
     } catch (error) {
       if (!isExpected(error)) onError(error, 'firing schedules');

@@ -5,6 +5,7 @@ import { encodeMessage } from '../../../../base/encoding/payload.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
+import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
 import { understood } from '../../client/answers.ts';
@@ -52,7 +53,7 @@ import type {
   Tasks,
   WorkerOptions,
 } from './tasks.ts';
-import { eventLoopYielder, WorkerPool } from './worker-pool.ts';
+import { WorkerPool } from './worker-pool.ts';
 
 /** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
 const drainMs = 5_000;
@@ -332,7 +333,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const { concurrency = 1, signal, ...terms } = options;
     const either = firstOf(this.#draining, signal);
     const open = new Set<Promise<void>>();
-    const rest = eventLoopYielder(this.#tools.clock);
+    const turns = new Turns(this.#tools.clock);
     try {
       for (;;) {
         const task = (await this.#taker.take(terms, either, undefined, true)) as Task<Input, Result>;
@@ -346,7 +347,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
         const over: Promise<void> = this.#ended(task, task.finish()).finally(() => open.delete(over));
         open.add(over);
         while (open.size >= concurrency) await Promise.race(open);
-        await rest();
+        await turns.wait();
       }
     } catch (error) {
       if (!endsNormally(error, signal)) throw error;

@@ -6,9 +6,11 @@
  * an exchange comes back short, one slot goes to the queue's wait list, so that other workers get their turn. From the
  * task that it gets, the number of slots in use doubles with each answer.
  */
+
 import { Alarm } from '../../../../base/runtime/alarm.ts';
-import { type Clock, pause, type Timer } from '../../../../base/runtime/clock.ts';
+import type { Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
+import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import { renewals, underLease } from '../../client/lease.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
@@ -72,7 +74,7 @@ export class WorkerPool<Input, Result> implements Slots {
 
   /** Works until the signal aborts or the mesh stops, and the tasks have ended. Rejects if taking fails. */
   async run(): Promise<void> {
-    const rest = eventLoopYielder(this.#parts.tools.clock);
+    const turns = new Turns(this.#parts.tools.clock);
     const stir = (): void => this.#stir?.();
     this.#over.addEventListener('abort', stir);
     for (;;) {
@@ -83,7 +85,7 @@ export class WorkerPool<Input, Result> implements Slots {
       if (!this.#over.aborted) this.#fill();
       else if (this.#windDown()) break;
       await stirred;
-      await rest();
+      await turns.wait();
     }
     this.#over.removeEventListener('abort', stir);
     this.#renewing.cancel();
@@ -213,21 +215,4 @@ export class WorkerPool<Input, Result> implements Slots {
     this.#open.delete(task);
     if (this.#busy.delete(task) || this.#over.aborted) this.#stir?.();
   }
-}
-
-/**
- * Returns a function that yields to the event loop if that has not turned for 10 ms. In a single-process mesh a worker
- * never waits for I/O, so it would otherwise starve timers and sockets.
- */
-export function eventLoopYielder(clock: Clock): () => Promise<void> | undefined {
-  let since: number | undefined;
-  const turned = (): void => {
-    since = undefined;
-  };
-  return () => {
-    if (since !== undefined) return clock.now() - since > 10 ? pause(clock, 0) : undefined;
-    since = clock.now();
-    clock.after(5, turned);
-    return undefined;
-  };
 }

@@ -6,8 +6,7 @@ import type { Sent } from '../../../../../src/protocols/coordination/client/clie
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { eventLoopYielder } from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
-import { ManualClock, SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../local-tools.ts';
 
 async function rig(count: number, shared = new SharedOrder([new TasksReducer()])) {
   const node = shared.node();
@@ -191,14 +190,4 @@ it('what ends the taking ends the work, once the running tasks have ended', asyn
   await endAll();
   await ended;
   expect(await states()).toEqual({ done: 2, ready: 2 });
-});
-
-it('yields only to an event loop that has stood still', async () => {
-  const clock = new ManualClock();
-  const rest = eventLoopYielder(clock);
-  expect(rest()).toBeUndefined();
-  await clock.advance(20);
-  expect(rest()).toBeUndefined();
-  clock.sleep(11);
-  expect(rest()).toBeInstanceOf(Promise);
 });
