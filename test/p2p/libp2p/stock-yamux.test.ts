@@ -4,6 +4,7 @@
  */
 import type { Stream, StreamMuxerFactory } from '@libp2p/interface';
 import { yamux } from '@libp2p/yamux';
+import { Uint8ArrayList } from 'uint8arraylist';
 import { expect, it, vi } from 'vitest';
 import { realClock } from '../../../src/base/runtime/clock.ts';
 import { hardenedYamux, MuxerViolation } from '../../../src/p2p/libp2p/muxer.ts';
@@ -40,9 +41,13 @@ it('keeps a whole packet in memory for each byte of it that is not read yet', as
     feed(Buffer.concat([frame(data.type, 0, 1, 1, Uint8Array.of(n)), filler]));
   }
   const held = async ({ streams }: { streams: Stream[] }): Promise<number> => {
-    const { value } = await (streams[0] as Stream)[Symbol.asyncIterator]().next();
-    expect(value.byteLength).toBe(500);
-    const buffers = new Set([...value].map((piece) => piece.buffer));
+    const unread = new Uint8ArrayList();
+    for await (const some of streams[0] as Stream) {
+      unread.append(some);
+      if (unread.byteLength >= 500) break;
+    }
+    expect([...unread.subarray()]).toEqual(Array.from({ length: 500 }, (_, n) => n % 256));
+    const buffers = new Set([...unread].map((piece) => piece.buffer));
     return [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0);
   };
   expect(await held(stock)).toBeGreaterThan(8_000_000);

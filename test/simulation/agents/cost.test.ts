@@ -37,14 +37,17 @@ it('starts, calls that find no agent, and rounds cost the same beside 400 agents
   const start = () => node.agents.start('chat');
   const measure = async () => {
     await mesh.advance(11_000);
+    const starts = await calls.during(async () => {
+      for (let n = 0; n < 20; n++) await start();
+    });
+    // A miss looks at the starts that have not settled, and their number depends on timing.
+    await mesh.advance(11_000);
     return {
-      starts: await calls.during(async () => {
-        for (let n = 0; n < 20; n++) await start();
-      }),
+      starts,
       misses: await calls.during(async () => {
         for (let n = 0; n < 20; n++) await expect(node.call({ kind: 'nobody' }, null)).rejects.toThrow('No callable');
       }),
-      rounds: await mesh.advance(11_000).then(() => calls.during(() => mesh.advance(60_000))),
+      rounds: await calls.during(() => mesh.advance(60_000)),
     };
   };
   await start();
