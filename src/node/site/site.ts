@@ -102,7 +102,7 @@ export async function openSite(
     const root = await chooseRoot(home, given);
     const running = join(root, 'running');
     await mkdir(running, { recursive: true, mode: 0o700 });
-    const neighbours = await neighboursIn(running);
+    const neighbours = await neighboursIn(running, { tidies: true });
     // A guest that names its validators may be of another mesh than the local nodes.
     const isApart = isGuest && !mayDecide;
     const beside = isApart ? [] : await neighboursBeside(whole, home);
@@ -130,7 +130,7 @@ export async function openSite(
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
       seat,
       hasGuest: neighbours.some((one) => one.isGuest || root !== home),
-      isLast: async () => (await neighboursIn(running, own.path)).length === 0,
+      isLast: async () => (await neighboursIn(running, { except: own.path })).length === 0,
       keep: () => lockDataDir(join(root, keptName)),
       isWanted: () => isLocked(join(root, wantedName)),
       missingMachines,
@@ -318,8 +318,15 @@ interface Neighbour {
 const guestMark = '-guest';
 const guestsFirst = (a: string, b: string): number => Number(b.endsWith(guestMark)) - Number(a.endsWith(guestMark));
 
-/** Returns a few running nodes, except the one in the directory `except`. Removes the files of killed nodes. */
-async function neighboursIn(running: string, except?: string): Promise<Neighbour[]> {
+interface Look {
+  /** The data directory of a node to leave out. */
+  readonly except?: string;
+  /** Removes the files of killed nodes. Needs the lock of `starting`: its holder may be writing a file right now. */
+  readonly tidies?: boolean;
+}
+
+/** Returns a few running nodes. */
+async function neighboursIn(running: string, { except, tidies = false }: Look = {}): Promise<Neighbour[]> {
   const found: Neighbour[] = [];
   const names = await ifThere(readdir(running)).catch((error: unknown) => {
     throw unusable(running, error);
@@ -334,7 +341,7 @@ async function neighboursIn(running: string, except?: string): Promise<Neighbour
     // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
     if (isRunning) found.push({ address: text.slice(0, end), dataDir, isGuest: name.endsWith(guestMark) });
-    else await rm(file, { force: true });
+    else if (tidies) await rm(file, { force: true });
   }
   return found;
 }

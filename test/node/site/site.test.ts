@@ -1,6 +1,7 @@
+import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { ensureNodeKey } from '../../../src/node/files/node-key.ts';
@@ -44,6 +45,18 @@ async function start(
   await site.listening(['/ip4/127.0.0.1/tcp/4700']);
   return site;
 }
+
+it('leaves alone the file that a starting node is writing, and removes it at the next start if it stays', async () => {
+  const first = await start('app', undefined, [], false, 'till-1');
+  const unfinished = join(dirname(first.dataDir), 'running', '1-0bd88f32.1.58f75e05.tmp');
+  await writeFile(unfinished, '');
+  await first.isLast();
+  await start('app', undefined, [], false, 'till-2');
+  await start('app');
+  expect(existsSync(unfinished)).toBe(true);
+  await start('app', undefined, [], false, 'till-1');
+  expect(existsSync(unfinished)).toBe(false);
+});
 
 it('takes no directory of another mesh whose name begins alike', async () => {
   const first = await start('app', join(state, 'app-billing'));
