@@ -2,6 +2,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -20,6 +21,7 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { isAlive } from '../../src/control/shell/process-state.ts';
 import { Background } from '../../src/integrations/repo/background.ts';
+import { caller } from '../../src/integrations/repo/hook-script.ts';
 import { cli } from '../programs.ts';
 import { releasedPackage } from '../releases/releases.ts';
 import { QuorateProcess } from './quorate-process.ts';
@@ -163,6 +165,19 @@ it('goes on after a restart of the machine, and for the other worktrees', async 
   const { projects } = JSON.parse(readFileSync(join(folder, 'home/.claude.json'), 'utf8'));
   expect(projects[root].mcpServers.quorate.type).toBe('http');
   await repo(fix, 'remove');
+  expect(everything()).toEqual(before);
+  expect(background()).toEqual([]);
+});
+
+it('stays removed when a hook that began earlier gets its turn to restart the process', async () => {
+  const before = everything();
+  await repo(root);
+  const script = join(folder, 'run/hook.mjs');
+  copyFileSync(join(new Background(join(folder, 'state')).folder, 'hook.mjs'), script);
+  await repo(root, 'remove');
+  const late = run(process.execPath, [script, caller('claude', root), '0', 'start', 'restart'], { env: environment() });
+  late.child.stdin?.end('{}');
+  await late;
   expect(everything()).toEqual(before);
   expect(background()).toEqual([]);
 });

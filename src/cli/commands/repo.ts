@@ -12,6 +12,7 @@ import { paint, plural } from '../../control/text.ts';
 import type { Background, Endpoint } from '../../integrations/repo/background.ts';
 import { describeBoard, readBoard } from '../../integrations/repo/board.ts';
 import type { Checkouts } from '../../integrations/repo/checkouts.ts';
+import { byHookVariable } from '../../integrations/repo/hook-script.ts';
 import { withProcessLock } from '../../integrations/repo/process-lock.ts';
 import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { addresses } from '../addresses.ts';
@@ -64,12 +65,15 @@ export const repo = command({
       throw new QuorateError('INVALID_ARGUMENT', why);
     }
     const joining = given({ listen, bootstrap, networkKeyFile: networkKeyFile && resolve(networkKeyFile) });
-    const { started, setUp } = await withProcessLock(shell, async () => {
+    const done = await withProcessLock(shell, async () => {
+      if (process.env[byHookVariable] !== undefined && !checkouts.has(here.root)) return undefined;
       const running = await background.start(interrupted, joining);
       // A new process may listen on a different port, so the other checkouts must be updated too.
       const others = running.isNew ? checkouts.roots() : [];
       return { started: running, setUp: await setUpAll(checkouts, here.root, others, running.endpoint) };
     });
+    if (done === undefined) return exitCodes.ok;
+    const { started, setUp } = done;
     const { client, isNew } = started;
     try {
       if (!json) terminal.out(describeSetUp(here, setUp, isNew));

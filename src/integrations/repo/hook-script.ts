@@ -34,6 +34,12 @@ const replies = (agent: string): Record<keyof typeof messages, string> => {
 
 export const caller = (agent: string, root: string): string => `${agent}?in=${encodeURIComponent(root)}`;
 
+/**
+ * Marks a `quorate repo` that a hook runs. It may come after the user's `repo remove`, and must not undo that. Earlier
+ * releases ignore a variable, where they would refuse an option.
+ */
+export const byHookVariable = 'QUORATE_BY_HOOK';
+
 const nodeScriptOf = (hook: string): string => `${hook}.mjs`;
 
 /**
@@ -130,7 +136,7 @@ async function ask() {
 
 // The program may have been in a worktree that was deleted. Another installed one will do. None is downloaded.
 function starter() {
-  const options = { cwd: root, stdio: 'ignore', windowsHide: true };
+  const options = { cwd: root, env: { ...process.env, ${byHookVariable}: '1' }, stdio: 'ignore', windowsHide: true };
   if (existsSync(node) && existsSync(program)) return () => spawnSync(node, [program, 'repo'], options);
   const folders = [join(root, 'node_modules', '.bin'), ...(process.env.PATH ?? '').split(delimiter).filter(Boolean)];
   const other = folders.map((folder) => join(folder, hasShell ? 'quorate' : 'quorate.cmd')).find(existsSync);
