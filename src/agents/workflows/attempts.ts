@@ -5,6 +5,7 @@ import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
+import type { Slots } from '../../base/runtime/slots.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
@@ -14,7 +15,6 @@ import type { StepContext, StepOptions } from './calls.ts';
 import { encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Failures } from './progress.ts';
-import type { Slots } from './slots.ts';
 import { noteAfterMs } from './slow-steps.ts';
 import { AttemptContext } from './step-context.ts';
 import { WideAbort } from './wide-abort.ts';

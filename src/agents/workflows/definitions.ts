@@ -2,10 +2,10 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import type { Slots } from '../../base/runtime/slots.ts';
 import { givenName } from '../../protocols/coordination/client/arguments.ts';
 import type { Flow } from './calls.ts';
 import { maxServed } from './journal/commands.ts';
-import type { Slots } from './slots.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
 export interface Definition {

@@ -2,6 +2,7 @@
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { Slots } from '../../base/runtime/slots.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
@@ -15,7 +16,6 @@ import { flowOver } from './flow.ts';
 import { claimedSchema, type Entry } from './journal/commands.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
 import type { RunEnd } from './run-result.ts';
-import { Slots } from './slots.ts';
 import { SlowSteps } from './slow-steps.ts';
 import { type Engagement, Spreading } from './spreading.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Slots } from '../../../src/agents/workflows/slots.ts';
+import { Slots } from '../../../src/base/runtime/slots.ts';
 
 it('gives each slot to one at a time, in order, and loses none with those that go away', async () => {
   const slots = new Slots(1);

@@ -1,5 +1,5 @@
 /** A semaphore. Waiting callers get a slot in order of arrival. */
-import { untilAborted } from '../../base/runtime/waiting.ts';
+import { untilAborted } from './waiting.ts';
 
 export interface SlotsWatcher {
   now(): number;
