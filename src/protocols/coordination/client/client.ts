@@ -16,6 +16,7 @@ import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes, maxValueBytes } from '../machine/limits.ts';
 import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
+import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { mayBeEarly, Upgrade } from './upgrade.ts';
 import { ValueLoader } from './value-loader.ts';
@@ -41,6 +42,8 @@ const unfollowed = new DOMException('Nobody waits for this read any more.', 'Abo
 
 export interface Follow {
   readonly topics: readonly string[];
+  /** Leaves out the events that have another `key`. Thousands of such followers are cheap (`keyed-waits.ts`). */
+  readonly key?: string | undefined;
   /** Reads the state. A failed read is retried soon. An error that is not retryable also goes to `onError`. */
   read(signal: AbortSignal): Promise<void>;
   /** Default: reads the state. */
@@ -58,7 +61,7 @@ export interface Following {
   stop(): void;
 }
 
-export interface Wait<T> {
+export interface Wait<T> extends Pick<Follow, 'key'> {
   readonly topic: string;
   /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
   readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
@@ -94,6 +97,7 @@ export class CommandClient {
   readonly #upgrade: Upgrade;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
+  readonly #keyed = new KeyedWaits((topic, listener) => this.subscribe(topic, listener));
   readonly #latencyListeners = new Set<(ms: number) => void>();
   /** For each `follow` in progress, the function that tells it of the stop. */
   readonly #followers = new Set<() => void>();
@@ -279,7 +283,7 @@ export class CommandClient {
     return this.#parts.ordering.certify(encodePayload(query, maxCommandBytes), options);
   }
 
-  subscribe(topic: string, subscriber: { onEvent(payload: Value): void; onGap(): void }): () => void {
+  subscribe(topic: string, subscriber: TopicListener): () => void {
     return this.#parts.ordering.subscribe(topic, (bytes) => {
       const decoded = bytes && decodePayload(bytes);
       if (decoded?.ok) subscriber.onEvent(decoded.value);
@@ -288,7 +292,7 @@ export class CommandClient {
   }
 
   /** Follows the state: reads it now, after each event or gap, and periodically. Reads never overlap. */
-  follow({ topics, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
+  follow({ topics, key, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
     const over = new AbortController();
     let isReading = false;
     let isDue = false;
@@ -302,7 +306,7 @@ export class CommandClient {
       while (isDue && !over.signal.aborted) {
         isDue = false;
         try {
-          await read(over.signal);
+          await (key === undefined ? read(over.signal) : this.#keyed.inTurn(read, over.signal));
         } catch (error) {
           if (over.signal.aborted) break;
           alarm.set(clock.now() + Math.min(everyMs, rereadMs));
@@ -316,7 +320,9 @@ export class CommandClient {
       if (!isReading) void readDue();
     };
     const subscriber = { onEvent: onEvent ?? look, onGap: onGap ?? look };
-    const unsubscribe = topics.map((topic) => this.subscribe(topic, subscriber));
+    const unsubscribe = topics.map((topic) =>
+      key === undefined ? this.subscribe(topic, subscriber) : this.#keyed.subscribe(topic, key, subscriber),
+    );
     const onStop = (): void => onError(stopped());
     this.#followers.add(onStop);
     alarm.set(clock.now() + everyMs);
@@ -333,7 +339,7 @@ export class CommandClient {
   }
 
   /** Waits until a read or an event yields the awaited value. */
-  async until<T>({ topic, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
+  async until<T>({ topic, key, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const found = (value: T | undefined): void => {
@@ -342,6 +348,7 @@ export class CommandClient {
     let following: Following | undefined;
     following = this.follow({
       topics: [topic],
+      key,
       read: async (over) => found(await read(over)),
       onEvent: (payload) => {
         if (fromEvent !== undefined) found(fromEvent(payload));

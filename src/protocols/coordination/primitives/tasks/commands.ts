@@ -354,8 +354,7 @@ export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v
 
 export const deletedPart = v.object({ deleted: whole(), left: whole() });
 
-/** Emitted when a task changes. */
-export const changeEvent = v.object({ key: v.string() });
+/** Emitted with a task's `key` when it changes. */
 export const changesOf = (queue: string): string => `tasks/changes/${queue}`;
 
 /** Emitted when the waiting worker `id` is assigned a task, or when a task with the criteria `for` becomes ready. */

@@ -21,13 +21,13 @@ import type { Answer } from '../../machine/context.ts';
 import { bytes } from '../../machine/shapes.ts';
 import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
 import { failureOf, isLossOf } from './failure.ts';
-import { askAgainMs, decodeIfSmall, inFull, isAbout, sentences } from './reading.ts';
+import { askAgainMs, decodeIfSmall, inFull, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { Task } from './tasks.ts';
 import { Trial } from './trial.ts';
 
 /** Longest time that releasing a task may delay shutdown, in milliseconds. */
-const giveBackMs = 1_000;
+export const giveBackMs = 1_000;
 /** How long a worker tries to fetch a large input before the attempt fails, in milliseconds. */
 const fetchMs = 60_000;
 
@@ -273,7 +273,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const { tools, queue } = this.#parts;
     const { position, answer } = await tools.client.until({
       topic: changesOf(queue),
-      isReason: isAbout(this.key),
+      key: this.key,
       everyMs: askAgainMs,
       signal: over,
       read: async (signal) => {

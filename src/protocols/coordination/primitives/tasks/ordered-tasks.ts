@@ -33,7 +33,7 @@ import {
   workerArguments,
 } from './arguments.ts';
 import { deletedPart, endedStates, maxNoteBytes, type NewTaskCommand } from './commands.ts';
-import { workOn } from './held-task.ts';
+import { giveBackMs, workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
@@ -68,6 +68,7 @@ const ignore = (): void => undefined;
 export class OrderedTasks implements TaskQueues {
   readonly #tools: CoordinationTools;
   readonly #held: Held = new Map();
+  readonly #taking = new Set<Promise<void>>();
   readonly #draining = new AbortController();
   readonly #stopping = new AbortController();
   #prepared: Promise<void> = Promise.resolve();
@@ -91,7 +92,14 @@ export class OrderedTasks implements TaskQueues {
     const perGroup =
       options?.perGroup === undefined ? undefined : checkCall('perGroup', limitsArguments, options.perGroup);
     const [draining, stopping] = [this.#draining.signal, this.#stopping.signal];
-    const shared = { tools: this.#tools, held: this.#held, draining, stopping, inOrder: this.#inOrder };
+    const shared = {
+      tools: this.#tools,
+      held: this.#held,
+      taking: this.#taking,
+      draining,
+      stopping,
+      inOrder: this.#inOrder,
+    };
     return new TaskQueue<Input, Result>({ ...shared, fields, perGroup });
   }
 
@@ -125,10 +133,11 @@ export class OrderedTasks implements TaskQueues {
     return listQueues(this.#tools.client, prefix, options);
   }
 
-  /** Releases all tasks that this process holds. */
+  /** Releases all tasks that this process holds, and those on their way to it. They would count it as a lost worker. */
   async stop(): Promise<void> {
     for (const one of [this.#draining, this.#stopping]) one.abort(stopped());
-    await Promise.all([...this.#held.keys()].map((task) => task.stop()));
+    const left = within(this.#tools.clock, giveBackMs, Promise.all(this.#taking));
+    await Promise.all([left, ...[...this.#held.keys()].map((task) => task.stop())]);
   }
 }
 
@@ -152,13 +161,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   /** The handle's `perGroup`, until the validators have it. */
   #unsetLimits: GroupLimits | undefined;
 
-  constructor({ tools, fields, held, draining, stopping, inOrder, perGroup }: QueueParts) {
+  constructor({ stopping, inOrder, perGroup, ...parts }: QueueParts) {
+    const { tools, fields, draining } = parts;
     this.#inOrder = inOrder;
     this.#unsetLimits = perGroup;
     this.name = fields.queue;
     this.#tools = tools;
     this.#fields = fields;
-    this.#taker = new Taker({ tools, fields, held, draining, ensureLimits: (options) => this.#ensureLimits(options) });
+    this.#taker = new Taker({ ...parts, ensureLimits: (options) => this.#ensureLimits(options) });
     this.#reader = new TaskReader(tools.client, fields.queue);
     this.#draining = draining;
     this.#stopping = stopping;

@@ -8,7 +8,7 @@ import { isReleased, understood } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
-import { askAgainMs, errorOf, inFull, infoOf, isAbout } from './reading.ts';
+import { askAgainMs, errorOf, inFull, infoOf } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TaskGroupStatus, TaskInfo, Tasks } from './tasks.ts';
 
@@ -40,7 +40,7 @@ export class TaskReader<Input, Result> {
       );
     const ended = this.#client.until({
       topic: changesOf(queue),
-      isReason: isAbout(key),
+      key,
       everyMs: askAgainMs,
       signal,
       deadline: afterMs === undefined ? undefined : { afterMs, error: late },

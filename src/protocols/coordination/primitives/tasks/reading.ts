@@ -1,12 +1,10 @@
 /** Converts the validators' replies about tasks into public types and error messages. */
-import * as v from 'valibot';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../../../base/thrown.ts';
-import type { Value } from '../../../../base/value.ts';
 import { decodeStored, type Sentences } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
-import { type Cause, changeEvent, type TaskRecord } from './commands.ts';
+import type { Cause, TaskRecord } from './commands.ts';
 import type { TaskInfo } from './tasks.ts';
 
 /** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
@@ -17,12 +15,6 @@ export async function inFull(client: CommandClient, options?: OrderingOptions): 
   client.patience(options?.timeoutMs);
   return (await client.isUpgraded(options)) ? { full: true } : {};
 }
-
-/** Returns a predicate that matches change events of the task `key`. */
-export const isAbout =
-  (key: string) =>
-  (payload: Value): boolean =>
-    v.is(changeEvent, payload) && payload.key === key;
 
 export const sentences: Sentences = {
   NOT_FOUND: ({ key }) =>

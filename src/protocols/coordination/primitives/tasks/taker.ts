@@ -57,6 +57,8 @@ export interface TakerParts {
   readonly fields: QueueFields;
   /** Shared by all queues of this node. */
   readonly held: Held;
+  /** Shared too. One promise for each take, which resolves when no task can be held for it without being in `held`. */
+  readonly taking: Set<Promise<void>>;
   /** Aborts when this node stops taking tasks. */
   readonly draining: AbortSignal;
   /** Sets the limits of the handle, unless that is done. */
@@ -160,6 +162,13 @@ export class Taker<Input, Result> {
     const { queue } = this.#fields;
     const id = this.#newId();
     const until = clock.now() + withinMs;
+    const { promise: over, resolve } = Promise.withResolvers<void>();
+    const end = (): void => {
+      this.#parts.taking.delete(over);
+      resolve();
+    };
+    this.#parts.taking.add(over);
+    let isLeaving = false;
     let late: Error | undefined;
     const error = (): Error => {
       late = new Error('There was no task in time.');
@@ -183,10 +192,22 @@ export class Taker<Input, Result> {
       return taken;
     } catch (thrown) {
       sendAlone(wish);
-      // The validators may have just assigned a task to this worker.
-      client.repeat({ kind: 'tasks.leave', queue, id }).catch((failed: unknown) => this.onError(failed));
+      isLeaving = true;
+      void this.#leave(id, wish).then(end);
       if (late !== undefined && thrown === late) return undefined;
       throw thrown;
+    } finally {
+      if (!isLeaving) end();
+    }
+  }
+
+  /** Frees what the validators assigned to a take that was given up. They may run that take only after an outage. */
+  async #leave(id: string, { withinMs, leaseMs }: Wish): Promise<void> {
+    const patiently = { withinMs: Math.max(withinMs, leaseMs), isPatient: true };
+    try {
+      await this.#tools.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, patiently);
+    } catch (error) {
+      this.onError(error);
     }
   }
 

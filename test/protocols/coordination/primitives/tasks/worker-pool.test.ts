@@ -191,3 +191,54 @@ it('what ends the taking ends the work, once the running tasks have ended', asyn
   await ended;
   expect(await states()).toEqual({ done: 2, ready: 2 });
 });
+
+it('a stop waits until the tasks that were on their way are free again', async () => {
+  const { shared, node, states, over } = await rig(8);
+  const tasks = new OrderedTasks(node);
+  shared.fail(node.self, 'after', 'after', 'before', 'before');
+  const working = tasks.tasks('q').work(() => expect.unreachable(), { concurrency: 8, signal: over.signal });
+  await settle();
+  over.abort();
+  await working;
+  const stopped = tasks.stop().then(states);
+  await shared.clock.advance(900);
+  expect(await stopped).toEqual({ ready: 8 });
+});
+
+it('frees the tasks of a take that was given up, however long the validators are away', async () => {
+  const { shared, node, queue, states, over } = await rig(4);
+  shared.fail(node.self, 'later', ...Array<'before'>(1_000).fill('before'));
+  const working = queue.work(() => expect.unreachable(), { concurrency: 2, signal: over.signal });
+  await settle();
+  over.abort();
+  await working;
+  await shared.clock.advance(60_000);
+  shared.runLate();
+  shared.heal(node.self);
+  expect(await states()).toEqual({ running: 1, ready: 3 });
+  await shared.clock.advance(2_000);
+  expect(await states()).toEqual({ ready: 4 });
+});
+
+it('gives thousands of results with one subscription, a few reads at a time, and a few reads each', async () => {
+  const { shared, node, queue, over } = await rig(2_000);
+  const subscribe = vi.spyOn(node.ordering, 'subscribe');
+  const { query } = node.ordering;
+  const reads = { open: 0, most: 0, all: 0 };
+  vi.spyOn(node.ordering, 'query').mockImplementation((...given) => {
+    reads.all += 1;
+    reads.most = Math.max(reads.most, ++reads.open);
+    return query(...given).finally(() => reads.open--);
+  });
+  const numbers = Array.from({ length: 2_000 }, (_, n) => n);
+  const results = Promise.all([...numbers, 0].map((n) => new OrderedTasks(node).tasks('q').result(`t${n}`)));
+  await settle();
+  shared.undeafen(node.self, { gap: true });
+  expect(subscribe).toHaveBeenCalledTimes(1);
+  const working = queue.work(({ input }) => input, { concurrency: 8, signal: over.signal });
+  expect(await results).toEqual([...numbers, 0]);
+  expect(reads.most).toBe(64);
+  expect(reads.all).toBeLessThan(5 * 2_000);
+  over.abort();
+  await working;
+});
