@@ -36,7 +36,6 @@ import {
   describeSilence,
   extendedTimeoutMs,
   linkSubject,
-  mayProbeAt,
   newWatch,
   nextTurn,
   redialAt,
@@ -317,7 +316,7 @@ export class FailureDetector {
   }
 
   #probeInTurn(watch: Watch): void {
-    if (mayProbeAt(watch) > this.#now) return;
+    if (watch.nextAt > this.#now) return;
     if (watch.awaiting) {
       watch.misses += 1;
       this.#emit({ type: 'look', peer: watch.subject.id });

@@ -8,7 +8,7 @@ export interface DetectorTimings {
   /**
    * How long a subject may be silent before it is accused, counted from the first unanswered probe. With 3.5 s,
    * a process that is paused for 3 s has half a second to answer. A permanent stop is known to all nodes within 5 s,
-   * because two observers send their first probes within 1.1 s of the stop.
+   * because two observers send their first probes within 0.8 s of the stop.
    */
   readonly silenceMs: number;
   /**
@@ -72,12 +72,6 @@ export const maxRefutations = 4;
 /** After this many resets within `flapMemoryMs`, only silence counts against a subject, and further resets do not. */
 export const maxFlaps = 3;
 export const flapMemoryMs = 60_000;
-
-/**
- * The part of its period by which a probe may precede its turn: 300 ms at most. It is below the quarter that
- * `nextTurn` skips, so no turn is taken twice.
- */
-export const earlyShare = 0.15;
 
 /** Returns one observer's probe interval. Observers take turns, so a subject is probed about every 400 ms. */
 export function probePeriodMs(observers: number): number {

@@ -2,7 +2,6 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import {
   type DetectorTimings,
-  earlyShare,
   flapMemoryMs,
   maxExcusedLagMs,
   maxRefutations,
@@ -103,14 +102,6 @@ export function nextTurn(subject: Subject, now: number): number {
   const { periodMs, phaseMs } = subject;
   const from = now + periodMs / 4;
   return from + ((((phaseMs - from) % periodMs) + periodMs) % periodMs);
-}
-
-/**
- * Returns from when the next probe may be sent. A turn may be taken a little early, by a node that is awake anyway:
- * waking up costs an idle process more than the probe does.
- */
-export function mayProbeAt({ nextAt, named, awaiting, subject }: Watch): number {
-  return named && !awaiting ? nextAt - earlyShare * subject.periodMs : nextAt;
 }
 
 /** Returns the silence fields of a subject that is not silent. */

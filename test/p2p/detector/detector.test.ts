@@ -574,7 +574,8 @@ test('accused ones are found out anew after a recheck', () => {
   expect(bench.said('retract', x)).toHaveLength(1);
 });
 
-test('whatever wakes the node, each turn gets one probe, at most 300 ms early', () => {
+// An early probe would lengthen the gap to the next observer's, and with it the time until a stop is known.
+test('whatever wakes the node, each turn gets one probe, and none is early', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(600), { minLength: 40, maxLength: 80 }), (pauses) => {
       const bench = watching();
@@ -585,22 +586,10 @@ test('whatever wakes the node, each turn gets one probe, at most 300 ms early', 
       // The turns of `c` are at 900 ms of each period.
       const early = bench.said('probe', c).map((at, turn) => 10_900 + 2_000 * turn - at);
       expect(early.length).toBeGreaterThanOrEqual(Math.floor((bench.now - 8_900) / 2_000));
-      expect(early.filter((ms) => ms < 0 || ms > 300)).toEqual([]);
+      expect(early.filter((ms) => ms !== 0)).toEqual([]);
     }),
     { numRuns: 30 },
   );
-});
-
-test('a probe that is nearly due goes out with the ack for another node', () => {
-  const bench = new Bench();
-  bench.connect(x, a);
-  bench.watch(x);
-  bench.answering = new Set([x, a]);
-  bench.run(3_650);
-  bench.log.length = 0;
-  bench.now = 3_750;
-  bench.give({ type: 'frame', peer: a, frame: { type: 'probe', seq: 1, lagMs: 0 } });
-  expect(bench.log).toEqual(['3750 ack a', '3750 probe x']);
 });
 
 test('the probes of an observer put off the look at its connection, so that it wakes nobody', () => {
