@@ -234,7 +234,7 @@ export class ClientDriver {
     this.#flushing = true;
     this.#defer(() => {
       this.#flushing = false;
-      this.#waves.onSending(this.#state.group.validators.some((id) => id !== this.#parts.self));
+      this.#waves.onSending(this.#parts.self, this.#state.group.validators);
       // Skip the commands that were aborted meanwhile.
       const inputs = this.#gathered.splice(0).filter(({ id }) => this.#waiting.has(id));
       try {

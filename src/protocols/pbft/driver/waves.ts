@@ -1,10 +1,13 @@
 /**
- * Wakes the callers of a client in waves, so that client and validators work at the same time.
+ * Wakes the callers of a client in waves, so that client and validator work at the same time.
  *
  * Intuition: callers that one reply wakes submit their next commands together. So a crowd moves as one, and each side
  * is idle while the other works. If the crowd keeps this thread busy for longer than another request costs, only a part
  * of it is woken. The commands of that part leave before the next part is woken.
+ *
+ * This pays only with one validator, in another process. With several, each request costs a round among them all.
  */
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 
 /** A wave is a multiple of this many callers, so that no request is tiny. */
@@ -34,9 +37,9 @@ export class Waves {
     else if (this.#held.push(wake) === 1) this.#runLater();
   }
 
-  /** Ends the wave, because its commands leave. `mayOverlap` is false if all validators run on this thread. */
-  onSending(mayOverlap: boolean): void {
-    if (!mayOverlap) this.#size = Number.POSITIVE_INFINITY;
+  /** Ends the wave, because its commands leave. */
+  onSending(self: NodeId, validators: readonly NodeId[]): void {
+    if (validators.length > 1 || validators[0] === self) this.#size = Number.POSITIVE_INFINITY;
     else if (this.#woken >= leastCallers) {
       // Callers may have waited for something else. Such a wave must not outweigh many others.
       const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, (2 * waveMs) / leastCallers);

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { Waves } from '../../../../src/protocols/pbft/driver/waves.ts';
 
 /** Lets a crowd get ten replies. Returns the commands of each request after the last one. */
-function requestsOf(callers: number, callerMs: number, mayOverlap = true) {
+function requestsOf(callers: number, callerMs: number, validators = ['other']) {
   let now = 0;
   const due: (() => void)[] = [];
   const waves = new Waves({ now: () => now }, (run) => void due.push(run));
@@ -15,7 +16,7 @@ function requestsOf(callers: number, callerMs: number, mayOverlap = true) {
       const turn = due.splice(0);
       if (gathered.length > 0) {
         now += gathered.length * callerMs;
-        waves.onSending(mayOverlap);
+        waves.onSending('self' as NodeId, validators as NodeId[]);
         requests.push(gathered.splice(0));
       }
       for (const run of turn) run();
@@ -26,7 +27,11 @@ function requestsOf(callers: number, callerMs: number, mayOverlap = true) {
 }
 
 test('a crowd stays together if its validator runs on the same thread', () => {
-  expect(requestsOf(64, 0.1, false)).toEqual([64]);
+  expect(requestsOf(64, 0.1, ['self'])).toEqual([64]);
+});
+
+test('a crowd stays together if each request costs a round among several validators', () => {
+  expect(requestsOf(256, 0.1, ['a', 'b', 'c'])).toEqual([256]);
 });
 
 test.each([
