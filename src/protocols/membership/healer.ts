@@ -1,6 +1,8 @@
 /**
  * Reconnects after a partition. While the node runs, it dials unreachable and removed members, two at a time, with a
  * growing delay. One success is enough, because the two sides then learn of all other members from each other.
+ *
+ * A lost member is dialled by a few nodes, not by all. Otherwise one that resumes would get a handshake from every node.
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -18,22 +20,27 @@ const searchFactor = 1.05;
 const firstWaitMs = 1_000;
 const longestWaitMs = 60_000;
 
+export interface HealerHost {
+  /** Returns the members that are out of reach. */
+  lost(): readonly NodeId[];
+  /** Returns the probability that this node considers the member in a round. */
+  chanceOf(peer: NodeId): number;
+  dial(peer: NodeId): void;
+}
+
 export class Healer {
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #backoff: Backoff;
-  readonly #lost: () => readonly NodeId[];
-  readonly #dial: (peer: NodeId) => void;
+  readonly #host: HealerHost;
   readonly #alarm: Alarm;
   #stopped = false;
 
-  /** `lost` returns the members to dial. */
-  constructor(clock: Clock, rng: Rng, lost: () => readonly NodeId[], dial: (peer: NodeId) => void) {
+  constructor(clock: Clock, rng: Rng, host: HealerHost) {
     this.#clock = clock;
     this.#rng = rng;
     this.#backoff = new Backoff(rng, firstWaitMs, longestWaitMs, searchFactor);
-    this.#lost = lost;
-    this.#dial = dial;
+    this.#host = host;
     this.#alarm = new Alarm(clock, () => this.#search());
   }
 
@@ -52,11 +59,14 @@ export class Healer {
   }
 
   #search(): void {
-    const lost = [...this.#lost()];
+    const lost = [...this.#host.lost()];
     if (lost.length === 0) return;
-    for (let round = 0; round < perRound && lost.length > 0; round++) {
-      const [peer] = lost.splice(this.#rng.below(lost.length), 1);
-      if (peer !== undefined) this.#dial(peer);
+    for (let dials = 0; dials < perRound && lost.length > 0; ) {
+      const [peer] = lost.splice(this.#rng.below(lost.length), 1) as [NodeId];
+      const chance = this.#host.chanceOf(peer);
+      if (chance < 1 && this.#rng.float() >= chance) continue;
+      this.#host.dial(peer);
+      dials++;
     }
     this.#alarm.set(this.#clock.now() + this.#backoff.next());
   }

@@ -22,7 +22,7 @@ import { Healer } from './healer.ts';
 import { Joiner, type JoinOptions } from './joiner.ts';
 import { Links } from './links.ts';
 import type { Accusation, Checkup, Member, MemberInfo, Membership, MembershipEvents } from './membership.ts';
-import { gossipPeers, relayPeers } from './needed-peers.ts';
+import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
 import { type Announcement, OwnMember } from './own-member.ts';
 import { MembershipView, type ViewChange } from './view.ts';
 import { ViewKeeper } from './view-keeper.ts';
@@ -161,8 +161,11 @@ export class MeshMembership implements Membership {
       },
       options,
     );
-    const lost = (): NodeId[] => this.#lost();
-    this.#healer = new Healer(clock, rng, lost, (peer) => void this.#joiner.lookFor(peer));
+    this.#healer = new Healer(clock, rng, {
+      lost: () => this.#lost(),
+      chanceOf: (peer) => searchChance(this.#view, this.self, peer),
+      dial: (peer) => void this.#joiner.lookFor(peer),
+    });
     this.#watchList = new WatchList(this.#view, this.self, clock, (subjects) =>
       this.#driver.step({ type: 'subjects', subjects }),
     );

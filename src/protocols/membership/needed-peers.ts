@@ -1,4 +1,4 @@
-/** The peers to which a node must stay connected for gossip and for relaying. Pure. */
+/** The peers to which a node must stay connected for gossip and for relaying, and the lost ones that it dials. Pure. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { Rings } from '../../p2p/detector/rings.ts';
@@ -25,4 +25,12 @@ export function gossipPeers(view: MembershipView, self: NodeId): readonly NodeId
 export function relayPeers(view: MembershipView, self: NodeId, connected: readonly NodeId[]): readonly NodeId[] {
   const relaysOf = (id: NodeId): NodeId[] => view.get(id)?.addresses.flatMap((address) => relayOf(address) ?? []) ?? [];
   return [...relaysOf(self), ...connected.filter((peer) => relaysOf(peer).includes(self))];
+}
+
+/**
+ * Returns the probability that this node searches for a lost member in one round. Its observers always do, and so does
+ * a node whose verdict the others may not share. About one more node helps, in case the observers have no route to it.
+ */
+export function searchChance(view: MembershipView, self: NodeId, lost: NodeId): number {
+  return view.isSharedVerdict(lost) && !view.rings.observersOf(lost).includes(self) ? 1 / view.rings.size : 1;
 }

@@ -130,6 +130,11 @@ export class MembershipView {
     return [...this.#hearsay.keys()].filter((id) => this.#entries.get(id)?.verdict === 'hearsay');
   }
 
+  /** Returns true if the member is unreachable by the votes of its observers, without any finding of this node. */
+  isSharedVerdict(id: NodeId): boolean {
+    return typeof this.#entries.get(id)?.verdict === 'object' && !this.isUnanswering(id);
+  }
+
   undecided(): Undecided[] {
     return this.#pending().map((id) => this.#verdicts.undecided(id));
   }

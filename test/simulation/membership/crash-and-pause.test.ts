@@ -66,6 +66,19 @@ describe.each(seeds(3))('seed %i', (seed) => {
     },
   );
 
+  test('a node that resumes is not dialled by the whole mesh', async () => {
+    mesh = new MembersWorld({ seed });
+    const nodes = await mesh.formed(50);
+    const sleeper = nodes.at(-1)!;
+    mesh.world.pause(sleeper.network);
+    await mesh.world.run(8_000);
+    expect(mesh.seenAs(nodes.slice(0, -1), sleeper, 'unreachable')).toBe(true);
+    mesh.world.resume(sleeper.network);
+    await mesh.world.until(() => mesh.agree(nodes, nodes), 5_000);
+    await mesh.world.run(2_000);
+    expect(sleeper.network.peers().length).toBeLessThan(25);
+  });
+
   test('a majority killed at once is known to the rest', async () => {
     mesh = new MembersWorld({ seed });
     const nodes = await mesh.formed(9);
