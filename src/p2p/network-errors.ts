@@ -27,6 +27,12 @@ export function unanswered(address: string, why: string, cause?: unknown): Quora
   return unreachable(address, why, cause, { unanswered: true });
 }
 
+/** Returns `PEER_UNREACHABLE` for a handshake that the other end began, but did not finish in time. It may be busy. */
+export function stalled(address: string): QuorateError {
+  const why = 'it answered, but did not finish the handshake in time';
+  return unreachable(address, why, undefined, { unanswered: true, stalled: true });
+}
+
 /** Returns `PEER_UNREACHABLE` for an address of a kind that this network cannot dial. */
 export function undialable(address: string): QuorateError {
   return unreachable(address, 'this node cannot dial addresses of that kind', undefined, { undialable: true });

@@ -110,6 +110,7 @@ export interface Network {
    * by both sides. Rejects with `PEER_UNREACHABLE`, `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`,
    * `NOT_ALLOWED` or `IDENTITY_IN_USE`; an address of this node itself with `INVALID_ARGUMENT` and
    * `data.self` true. `data.unanswered` is true if there was no response, so a process may or may not be running there.
+   * If `data.stalled` is true as well, a process began the handshake.
    * Resolves immediately for the address of a connected peer.
    *
    * After repeated dials that reach no peer, a host is not dialled for a while, because a malicious peer may have

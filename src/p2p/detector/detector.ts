@@ -26,6 +26,7 @@ import {
   flapMemoryMs,
   loneHelperFactor,
   maxFlaps,
+  maxStalls,
   minMisses,
   quietMs,
 } from './timings.ts';
@@ -87,7 +88,7 @@ export class FailureDetector {
         this.#onDisconnected(input.peer);
         break;
       case 'dial-failed':
-        this.#onDialFailed(input.peer, input.refused, input.othersLost);
+        this.#onDialFailed(input);
         break;
       case 'frame':
         this.#onFrame(input.peer, input.frame);
@@ -215,12 +216,13 @@ export class FailureDetector {
     if (watch !== undefined && !watch.named && !watch.linked) this.#forget(watch);
   }
 
-  #onDialFailed(peer: NodeId, refused: boolean, othersLost = false): void {
+  #onDialFailed({ peer, refused, stalled, othersLost = false }: DetectorInput & { type: 'dial-failed' }): void {
     const watch = this.#watches.get(peer);
     if (watch === undefined || watch.linked || !watch.dialling) return;
     watch.dialling = false;
     watch.silentSince ??= this.#now;
-    watch.misses += 1;
+    if (stalled && watch.stalls < maxStalls) watch.stalls += 1;
+    else watch.misses += 1;
     if (refused) watch.refusals += 1;
     watch.nextAt = redialAt(watch, this.timings, this.#now);
     if (watch.status === 'accused') return;

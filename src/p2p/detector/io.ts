@@ -16,9 +16,16 @@ export type DetectorInput =
   | { readonly type: 'disconnected'; readonly peer: NodeId }
   /**
    * A dial failed. `refused` is true if the host answered that no process is listening, and false after a timeout.
+   * `stalled` is true if a process began the handshake before that timeout.
    * `othersLost` is true if another node accuses the peer because its connection was reset.
    */
-  | { readonly type: 'dial-failed'; readonly peer: NodeId; readonly refused: boolean; readonly othersLost?: boolean }
+  | {
+      readonly type: 'dial-failed';
+      readonly peer: NodeId;
+      readonly refused: boolean;
+      readonly stalled?: boolean;
+      readonly othersLost?: boolean;
+    }
   | { readonly type: 'frame'; readonly peer: NodeId; readonly frame: PeerFrame }
   | { readonly type: 'heard'; readonly peer: NodeId }
   /** The result of a `look` effect. */

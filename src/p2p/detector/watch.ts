@@ -50,6 +50,8 @@ export interface Watch {
   mutedSince: number | undefined;
   misses: number;
   refusals: number;
+  /** Handshakes that the peer began during this silence, but did not finish in time. */
+  stalls: number;
   helpersDialled: boolean;
   helpersFailed: number;
   /** Rounds of indirect probes so far, and the time of the last. */
@@ -112,6 +114,7 @@ function noSilence() {
     progress: undefined,
     misses: 0,
     refusals: 0,
+    stalls: 0,
     helpersDialled: false,
     helpersFailed: 0,
     rounds: 0,

@@ -14,11 +14,12 @@ import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import { refusalError } from '../admission/handshake.ts';
 import { FutileDials } from '../limits/futile-dials.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
-import { ownAddress, unanswered, unreachable } from '../network-errors.ts';
+import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
 import { dialError, isOwnKey, resting } from './dial-error.ts';
 import { networkOf } from './inbound-gate.ts';
 import { SelfMeetings } from './self-meeting.ts';
 import type { Sessions } from './sessions.ts';
+import { DialFailure } from './transport.ts';
 
 export interface DialerPort {
   readonly clock: Clock;
@@ -117,7 +118,8 @@ export class Dialer {
       if (signal.aborted && !isOwnKey(cause)) {
         const { keyed, self } = this.#port;
         const error = dialError(cause, { address, keyed, self, reachedOurselves: false });
-        throw error.code === 'WRONG_NETWORK_KEY' ? error : signal.reason;
+        if (error.code === 'WRONG_NETWORK_KEY') throw error;
+        throw cause instanceof DialFailure && cause.connection?.bytesRead ? stalled(address) : signal.reason;
       }
       const reachedOurselves = isOwnKey(cause) && (await this.#selfMeetings.explain(begun));
       const { keyed, self } = this.#port;
@@ -148,7 +150,7 @@ export class Dialer {
         return session.peer;
       case 'lost':
         if (this.#port.sessions.isConnected(session.peer)) return session.peer;
-        throw signal.aborted ? signal.reason : unreachable(address, outcome.why);
+        throw signal.aborted ? stalled(address) : unreachable(address, outcome.why);
     }
   }
 

@@ -209,7 +209,8 @@ export class DetectorDriver {
     // The `peer:connected` event has already notified the detector.
     if (outcome.ok && network.isConnected(peer)) return;
     const refused = !outcome.ok && outcome.refused;
-    this.step({ type: 'dial-failed', peer, refused, othersLost: this.#host.othersLost(peer) });
+    const stalled = !outcome.ok && outcome.error.data['stalled'] === true;
+    this.step({ type: 'dial-failed', peer, refused, stalled, othersLost: this.#host.othersLost(peer) });
   }
 
   #armWake(): void {

@@ -592,6 +592,19 @@ test('whatever wakes the node, each turn gets one probe, and none is early', () 
   );
 });
 
+test.each([
+  { stalled: false, accusedAt: 16_000 },
+  { stalled: true, accusedAt: 48_000 },
+])('a new subject whose dials time out is accused at $accusedAt ms (stalled: $stalled)', ({ stalled, accusedAt }) => {
+  const bench = new Bench();
+  bench.watch(x);
+  for (let dial = 0; dial < 8; dial++) {
+    bench.run(8_000);
+    bench.give({ type: 'dial-failed', peer: x, refused: false, stalled });
+  }
+  expect(bench.said('accuse', x)).toEqual([accusedAt]);
+});
+
 test('the probes of an observer put off the look at its connection, so that it wakes nobody', () => {
   const bench = new Bench();
   bench.connect(a);
@@ -622,7 +635,7 @@ test('any sequence of inputs: accusations and retractions alternate, silence alo
   const inputs = fc.oneof(
     fc.record({ type: fc.constant('connected' as const), peer: peers }),
     fc.record({ type: fc.constant('disconnected' as const), peer: peers }),
-    fc.record({ type: fc.constant('dial-failed' as const), peer: peers, refused: fc.boolean() }),
+    fc.record({ type: fc.constant('dial-failed' as const), peer: peers, refused: fc.boolean(), stalled: fc.boolean() }),
     fc.record({ type: fc.constant('heard' as const), peer: peers }),
     fc.record({ type: fc.constant('refuted' as const), peer: peers }),
     fc.record({ type: fc.constant('recheck' as const) }),

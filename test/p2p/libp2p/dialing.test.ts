@@ -77,6 +77,21 @@ it.each(['', '/ws'])('closes the socket of a dial that it gives up (tcp%s)', asy
   mute.close();
 });
 
+it('tells a handshake that has begun from no answer at all', async () => {
+  const slow = createServer((socket) =>
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .write('\x13/multistream/1.0.0\n'),
+  );
+  await once(slow.listen(0, '127.0.0.1'), 'listening');
+  const address = `/ip4/127.0.0.1/tcp/${(slow.address() as AddressInfo).port}`;
+  await expect((await start()).connect(address, { timeoutMs: 4_000 })).rejects.toMatchObject({
+    data: { stalled: true },
+  });
+  slow.close();
+});
+
 it.each(['', '/ws'])('needs no relay because it has dialled a neighbour by name (tcp%s)', async (ws) => {
   const [a, b] = [await start(), await start(`/ip4/127.0.0.1/tcp/0${ws}`)];
   // Only the resolver knows that this name is the machine's own.
