@@ -12,7 +12,8 @@ delays.enable();
 
 const requests = {
   commit: () => mesh.coordination.counter('commits').add(1, { timeoutMs: 60_000 }),
-  add: (node: Quorate.NodeId) => mesh.coordination.validators.add(node, { timeoutMs: 60_000 }),
+  /** Waits while the node copies the whole state. */
+  add: (node: Quorate.NodeId) => mesh.coordination.validators.add(node, { timeoutMs: 1_200_000 }),
   /** `blockedMs` is the longest delay of the event loop since the last time. */
   measure() {
     const blockedMs = delays.max / 1e6;
