@@ -70,8 +70,8 @@ export const quietMs = 3_000;
 /** Each refutation doubles the silence allowed to a subject, up to this many times. */
 export const maxRefutations = 4;
 /**
- * So many handshakes that a peer began, but did not finish in time, do not count against it. It is probably busy, and
- * an accusation would change the rings, and so cause more handshakes. The limit is for other programs at its address.
+ * How many unfinished handshakes do not count against a peer. It is probably busy, and accusing it would change the
+ * rings and cause more handshakes. There is a limit because another program may be answering at its address.
  */
 export const maxStalls = 4;
 /** After this many resets within `flapMemoryMs`, only silence counts against a subject, and further resets do not. */
