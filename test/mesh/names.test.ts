@@ -44,6 +44,6 @@ it('too few validators: those that did not answer are named', async () => {
   const [ada, bob] = await adaAndBob();
   await ada.coordination.counter('hits').add(1);
   await bob.stop();
-  const alone = await failure(ada.coordination.counter('hits').get({ timeoutMs: 500 }), 'NO_QUORUM');
+  const alone = await failure(ada.coordination.counter('hits').get({ timeoutMs: 2_000 }), 'NO_QUORUM');
   expect(alone.message).toContain('Nothing was heard from bob: check that');
 });

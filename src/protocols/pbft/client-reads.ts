@@ -30,8 +30,8 @@ function ask({ state, now, effects }: ClientTurn, read: OutstandingRead): void {
   const { number, query, ordered, since, deadline } = read;
   const { readTimeoutMs, retryMs } = state.options;
   // A read that cannot be ordered is repeated, at intervals that double.
-  const waitMs = retryTimeoutOf(state, ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs);
-  read.dueAt = Math.min(deadline, now + waitMs);
+  const shortestMs = ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs;
+  read.dueAt = Math.min(deadline, now + retryTimeoutOf(state, shortestMs, deadline - now));
   effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
 }
 

@@ -160,6 +160,9 @@ export function likelyPrimary({ group, views }: ClientState): NodeId {
   return primaryOf(group, sorted[weakQuorumOf(group) - 1] ?? 0);
 }
 
-/** Returns how long to wait before a retry or fallback. It grows with the usual latency. */
-export const retryTimeoutOf = ({ usualMs, options }: ClientState, shortestMs: number): number =>
-  Math.max(shortestMs, Math.min(2 * usualMs, options.maxRetryMs));
+/**
+ * Returns how long to wait before a retry or fallback. It grows with the usual latency, up to half of the caller's
+ * `leftMs`. Otherwise the deadline could come first, and the error would blame validators that were never asked.
+ */
+export const retryTimeoutOf = ({ usualMs, options }: ClientState, shortestMs: number, leftMs = Infinity): number =>
+  Math.max(shortestMs, Math.min(2 * usualMs, options.maxRetryMs, leftMs / 2));

@@ -159,13 +159,14 @@ function issue(turn: ClientTurn, place: Place, operation: Operation, waiting: re
   const { state, now } = turn;
   const request = makeRequest(state, place, operation, !state.isInvited);
   turn.effects.push({ type: 'send', to: addressees(turn, request), message: request });
+  const deadline = firstDeadline(waiting);
   return {
     request,
     waiting: [...waiting],
-    deadline: firstDeadline(waiting),
+    deadline,
     sentAt: now,
     replies: new Map(),
-    retryAt: now + retryTimeoutOf(state, state.options.retryMs),
+    retryAt: now + retryTimeoutOf(state, state.options.retryMs, deadline - now),
     retries: 0,
   };
 }

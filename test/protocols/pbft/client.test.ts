@@ -72,6 +72,18 @@ class Desk {
 
 const done = (value: number): Outcome => ({ kind: 'done', results: [{ ok: true, value: Uint8Array.of(value) }] });
 
+/** A client whose commands have taken 300 ms each. */
+function slowDesk() {
+  const desk = new Desk();
+  for (let id = 1; id <= 20; id++) {
+    desk.submit(id, 'x');
+    desk.now += 300;
+    desk.exchange();
+  }
+  desk.now += 1;
+  return desk;
+}
+
 describe('a client', () => {
   it('opens a session with its first command and bundles what comes meanwhile', () => {
     const desk = new Desk();
@@ -210,16 +222,26 @@ describe('a client', () => {
   });
 
   it('is more patient where everything takes longer', () => {
-    const desk = new Desk();
-    desk.submit(1, 'a');
-    for (let id = 1; id <= 20; id++) {
-      desk.now += 300;
-      desk.exchange();
-      desk.submit(id + 1, 'x');
-    }
-    desk.sent.length = 0;
+    const desk = slowDesk();
+    desk.feed({ type: 'submit', id: 99, command: Buffer.from('x'), timeoutMs: 5_000 });
     expect(desk.wait(500)).toEqual([]);
     expect(desk.wait(100)[0]).toBe('request → r0 r1 r2 r3');
+  });
+
+  it.each([
+    ['command', { type: 'submit', command: Buffer.from('x') }],
+    ['read', { type: 'read', query: Buffer.from('x'), ordered: Buffer.from('x') }],
+  ])('asks all validators before a %s runs out of time, so that it blames only the silent ones', (_, input) => {
+    const desk = slowDesk();
+    desk.feed({ ...input, id: 99, timeoutMs: 500 });
+    // Neither is answered at first, as when an earlier command waits for the same two validators.
+    desk.sent.length = 0;
+    for (let ms = 0; ms < 500; ms += 50) {
+      desk.wait(50);
+      desk.table.now += 50;
+      desk.exchange([2, 3]);
+    }
+    expect(desk.settled.get(99)).toMatchObject({ silent: [nodeNumber(2), nodeNumber(3)] });
   });
 
   it('sends again what was postponed, before what came later', () => {
