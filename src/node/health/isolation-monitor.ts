@@ -8,12 +8,15 @@ import { isGone, type Member, type Membership } from '../../protocols/membership
 
 /** Nodes that start together find each other within this many milliseconds. A guess. */
 const graceMs = 2_000;
-/** The number of grace periods allowed for an address that has not responded yet. */
+/** The number of grace periods allowed for an address that has not responded yet, or may be about to close. */
 const rounds = 4;
 /** The operating system accepts connections even for a suspended process. */
 const noAnswer = 'no answer yet; the process there may be suspended or overloaded';
 /** The maximum number of addresses in the message. */
 const maxNamed = 3;
+
+/** A neighbour that is stopping breaks off handshakes. It is forgotten once its port has closed. */
+const isUndecided = ({ error, isNeighbour }: BootstrapStatus): boolean => error === undefined || isNeighbour;
 
 export interface IsolationMonitorOptions {
   readonly meshName: string;
@@ -85,7 +88,7 @@ export class IsolationMonitor {
     if (silent.length + lost.length === 0) return;
     this.#round += 1;
     // Another address that fails says nothing about the one that may still answer.
-    if (this.#round < rounds && lost.length === 0 && silent.some(({ error }) => error === undefined)) {
+    if (this.#round < rounds && lost.length === 0 && silent.some(isUndecided)) {
       this.#wait();
       return;
     }

@@ -16,6 +16,8 @@ import { asQuorateError, dialTimeoutMs } from './dialer.ts';
 
 export interface BootstrapStatus {
   readonly address: string;
+  /** True for the address of a node that was found on this machine, and not given by the user. */
+  readonly isNeighbour: boolean;
   /** The node that most recently answered at this address. */
   readonly peer: NodeId | undefined;
   /** The error of the last attempt. */
@@ -97,7 +99,7 @@ export class Bootstrap {
   }
 
   status(): BootstrapStatus[] {
-    return this.#targets.map(({ address, peer, error }) => ({ address, peer, error }));
+    return this.#targets.map(({ address, isNeighbour, peer, error }) => ({ address, isNeighbour, peer, error }));
   }
 
   start(): void {

@@ -90,6 +90,18 @@ it('gives it that time also if nobody listens at another address', () => {
   expect(lines).toEqual([]);
 });
 
+it.each([
+  ['says nothing of a neighbour that was stopping', true, 0],
+  ['reports a neighbour that keeps failing', false, 1],
+])('%s', (_, hasEnded, warnings) => {
+  const { clock, lines, bootstrap } = set(1);
+  Object.assign(bootstrap[0], { isNeighbour: true });
+  for (let round = 0; round < 3; round++) clock.turn(2_000);
+  if (hasEnded) bootstrap.pop();
+  clock.turn(2_000);
+  expect(lines).toHaveLength(warnings);
+});
+
 it('says nothing when nodes that start together find each other', () => {
   const { clock, lines, become } = set(4);
   clock.turn(1_000);
