@@ -36,7 +36,7 @@ function set(addresses: number, isRefused = true) {
     return {
       address,
       peer: undefined,
-      attempts: 1,
+      isNeighbour: false,
       error: isRefused ? unreachable(address, 'nobody listens there') : undefined,
     };
   });
@@ -95,7 +95,7 @@ it.each([
   ['reports a neighbour that keeps failing', false, 1],
 ])('%s', (_, hasEnded, warnings) => {
   const { clock, lines, bootstrap } = set(1);
-  Object.assign(bootstrap[0], { isNeighbour: true });
+  Object.assign(bootstrap[0] as object, { isNeighbour: true });
   for (let round = 0; round < 3; round++) clock.turn(2_000);
   if (hasEnded) bootstrap.pop();
   clock.turn(2_000);

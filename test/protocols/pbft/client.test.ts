@@ -231,18 +231,21 @@ describe('a client', () => {
   it.each([
     ['command', { type: 'submit', command: Buffer.from('x') }],
     ['read', { type: 'read', query: Buffer.from('x'), ordered: Buffer.from('x') }],
-  ])('asks all validators before a %s runs out of time, so that it blames only the silent ones', (_, input) => {
-    const desk = slowDesk();
-    desk.feed({ ...input, id: 99, timeoutMs: 500 });
-    // Neither is answered at first, as when an earlier command waits for the same two validators.
-    desk.sent.length = 0;
-    for (let ms = 0; ms < 500; ms += 50) {
-      desk.wait(50);
-      desk.table.now += 50;
-      desk.exchange([2, 3]);
-    }
-    expect(desk.settled.get(99)).toMatchObject({ silent: [nodeNumber(2), nodeNumber(3)] });
-  });
+  ] as const)(
+    'asks all validators before a %s runs out of time, so that it blames only the silent ones',
+    (_, input) => {
+      const desk = slowDesk();
+      desk.feed({ ...input, id: 99, timeoutMs: 500 });
+      // Neither is answered at first, as when an earlier command waits for the same two validators.
+      desk.sent.length = 0;
+      for (let ms = 0; ms < 500; ms += 50) {
+        desk.wait(50);
+        desk.table.now += 50;
+        desk.exchange([2, 3]);
+      }
+      expect(desk.settled.get(99)).toMatchObject({ silent: [nodeNumber(2), nodeNumber(3)] });
+    },
+  );
 
   it('sends again what was postponed, before what came later', () => {
     const desk = new Desk();
