@@ -113,9 +113,11 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['time for the answer of a dialled address', 'connectTimeoutMs'],
     ['pause between the two dials after a reset', 'redialDelayMs'],
     ["lateness that counts as a stall of the node's event loop", 'stallMs', 'DetectorTimings'],
+    ['lateness of a timer for each point of local health', 'latePerPointMs'],
     ['highest local health', 'maxHealth'],
     ['lag that a peer may report', 'maxExcusedLagMs'],
     ['helpers for indirect probes', 'helperCount'],
+    ['time before an accusation at which helpers are dialled', 'helperLeadMs'],
     ['indirect probes for others at a time', 'maxRelays'],
   ],
   'docs/protocol/feeds.md': [

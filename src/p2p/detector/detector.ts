@@ -7,7 +7,7 @@
  * Intuition. Any frame from a node shows that it is alive. If a connection is reset and two re-dials are refused, the
  * process has ended, which is detected in milliseconds. Silence is weaker evidence. It is timed from the first
  * unanswered probe, other nodes are asked to probe too, and only a long silence leads to an accusation. If this node's
- * own event loop stalls, it restarts its timers and makes its timeouts up to eight times as long.
+ * own event loop is late, it makes its timeouts up to eight times as long. After a stall it also restarts its timers.
  *
  * Invariants:
  * - No node is accused for silence earlier than `silenceMs` after the first unanswered probe was sent, and
@@ -109,7 +109,7 @@ export class FailureDetector {
         this.#onRecheck();
         break;
       case 'tick':
-        this.#health.rememberLag(input.lateMs, now);
+        this.#health.noticeLateness(input.lateMs, now);
         break;
     }
     for (const watch of this.#watches.values()) this.#advance(watch);

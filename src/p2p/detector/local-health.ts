@@ -1,12 +1,17 @@
 /**
  * The health of this node itself (Lifeguard, section 4.1). A stalled process receives nothing, which is no evidence
- * against other nodes. So a stall raises a score that makes all timeouts up to eight times as long. The score falls by
- * one per second. The node also reports its lag to other nodes, which then wait longer for it.
+ * against other nodes. So stalls and late timers raise a score that makes all timeouts up to eight times as long. The
+ * score falls by one per second. The node also reports its lag to other nodes, which then wait longer for it.
  */
 import { type DetectorTimings, maxHealth } from './timings.ts';
 
 /** A stall adds one point to the score for each such period. */
 const stallPerPointMs = 500;
+/**
+ * A late timer lifts the score to one point for each such period. On a saturated host the event loop may never stall,
+ * and yet all answers are late.
+ */
+const latePerPointMs = 200;
 const recoveryMs = 1_000;
 const lagHalfLifeMs = 1_000;
 
@@ -35,7 +40,16 @@ export class LocalHealth {
     return Math.floor(this.#lagMs * 2 ** ((this.#lagAt - now) / lagHalfLifeMs));
   }
 
-  rememberLag(lagMs: number, now: number): void {
+  /** Notes how late a timer fired. */
+  noticeLateness(lateMs: number, now: number): void {
+    this.#rememberLag(lateMs, now);
+    const score = Math.min(maxHealth, Math.floor(lateMs / latePerPointMs));
+    if (score === 0 || score < this.#score) return;
+    this.#score = score;
+    this.#scoreAt = now;
+  }
+
+  #rememberLag(lagMs: number, now: number): void {
     if (lagMs < this.lagMs(now)) return;
     this.#lagMs = lagMs;
     this.#lagAt = now;
@@ -47,7 +61,7 @@ export class LocalHealth {
     if (stalledMs >= this.#timings.stallMs) {
       this.#score = Math.min(maxHealth, this.#score + Math.ceil(stalledMs / stallPerPointMs));
       this.#scoreAt = now;
-      this.rememberLag(stalledMs, now);
+      this.#rememberLag(stalledMs, now);
       return true;
     }
     const recovered = Math.floor((now - this.#scoreAt) / recoveryMs);

@@ -6,8 +6,8 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect } from './io.ts';
 import type { LocalHealth } from './local-health.ts';
-import { type DetectorTimings, helperCount, maxRelays, minMisses } from './timings.ts';
-import { observeRtt, probeTimeoutMs, usualTimeoutMs, type Watch } from './watch.ts';
+import { type DetectorTimings, helperCount, helperLeadMs, maxRelays, minMisses } from './timings.ts';
+import { extendedTimeoutMs, observeRtt, probeTimeoutMs, usualTimeoutMs, type Watch } from './watch.ts';
 
 /** Probes and requests remembered to match answers with. An answer to an older one is ignored. */
 const maxPending = 256;
@@ -86,7 +86,7 @@ export class Probes {
 
   /** Asks a few linked nodes to probe a silent subject. */
   askHelpers(watch: Watch, now: number): void {
-    const { watches, emit } = this.#port;
+    const { watches, timings, health, emit } = this.#port;
     const { id: target, helpers } = watch.subject;
     const others = [...watches.keys()].filter((id) => id !== target && !helpers.includes(id));
     const linked = [...helpers, ...others].filter((id) => watches.get(id)?.linked === true);
@@ -99,7 +99,8 @@ export class Probes {
     }
     watch.rounds += 1;
     watch.askedAt = now;
-    if (watch.misses < minMisses || watch.helpersDialled) return;
+    const waitMs = extendedTimeoutMs(timings.silenceMs, watch, timings, health.score, now) - helperLeadMs;
+    if (watch.misses < minMisses || watch.helpersDialled || now < (watch.silentSince ?? now) + waitMs) return;
     watch.helpersDialled = true;
     // Only a subject's observers are sure to have a link to it. Connect to two more of them before accusing it.
     const unlinked = helpers.filter((id) => !watches.has(id));

@@ -47,6 +47,11 @@ export const maxHealth = 7;
 export const minMisses = 3;
 /** Helpers asked by one round of indirect probes (SWIM's k; memberlist's default). */
 export const helperCount = 3;
+/**
+ * Helpers are dialled no earlier than this before an accusation. Handshakes are costly, so an overloaded node that
+ * dialled at every late answer would keep itself and its peers overloaded.
+ */
+export const helperLeadMs = 2_250;
 /** The most concurrent indirect probes on behalf of other nodes. Further requests are refused immediately. */
 export const maxRelays = 32;
 /** The lag that a peer reports extends its deadline by at most this. */

@@ -23,6 +23,8 @@ const nameOf = new Map([
 /** A detector on a hand-driven clock that writes down, as short lines, what it does. */
 class Bench {
   now = 0;
+  /** How late the driver says that its timers are. */
+  lateMs = 0;
   readonly detector = new FailureDetector(0);
   readonly log: string[] = [];
   readonly effects: DetectorEffect[] = [];
@@ -70,7 +72,7 @@ class Bench {
         this.#dials.delete(peer);
         this.give({ type: 'dial-failed', peer, refused: false });
       }
-      this.give({ type: 'tick', lateMs: 0 });
+      this.give({ type: 'tick', lateMs: this.lateMs });
     }
   }
 
@@ -252,6 +254,28 @@ describe('silence', () => {
 });
 
 describe('our own stops', () => {
+  test.each([
+    { lateMs: 150, dialMs: 1_250, accuseMs: 3_500 },
+    { lateMs: 250, dialMs: 5_500, accuseMs: 7_000 },
+    { lateMs: 450, dialMs: 8_750, accuseMs: 10_500 },
+  ])('with timers $lateMs ms late, helpers are dialled after $dialMs ms of silence', ({ lateMs, dialMs, accuseMs }) => {
+    const bench = new Bench();
+    bench.lateMs = lateMs;
+    bench.connect(x, a);
+    bench.watch(x, a);
+    bench.answering = new Set([x, a]);
+    bench.run(10_000);
+    bench.answering.delete(x);
+    bench.log.length = 0;
+    bench.run(15_000);
+    const [since = 0] = bench.said('probe', x);
+    for (const helper of [b, c]) expect(bench.said('dial', helper)).toEqual([since + dialMs]);
+    expect(bench.said('accuse', x)).toEqual([since + accuseMs]);
+    bench.lateMs = 0;
+    bench.run(3_000);
+    expect(bench.detector.health).toBe(0);
+  });
+
   test('after we stood still for 8 s nobody is accused, though all were silent before', () => {
     const bench = watching();
     bench.answering.clear();
