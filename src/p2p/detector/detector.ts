@@ -7,7 +7,7 @@
  * Intuition. Any frame from a node shows that it is alive. If a connection is reset and two re-dials are refused, the
  * process has ended, which is detected in milliseconds. Silence is weaker evidence. It is timed from the first
  * unanswered probe, other nodes are asked to probe too, and only a long silence leads to an accusation. If this node's
- * own event loop is late, it makes its timeouts up to eight times as long. After a stall it also restarts its timers.
+ * own event loop is late, it makes its timeouts up to eight times as long.
  *
  * Invariants:
  * - No node is accused for silence earlier than `silenceMs` after the first unanswered probe was sent, and
@@ -75,7 +75,7 @@ export class FailureDetector {
 
   step(input: DetectorInput, now: number): DetectorEffect[] {
     this.#effects = [];
-    if (this.#health.noticeStall(this.#now, now)) this.#restartTimings(now);
+    if (this.#health.noticeStall(this.#now, now)) this.#discount(now - this.#now);
     this.#now = now;
     switch (input.type) {
       case 'subjects':
@@ -284,13 +284,17 @@ export class FailureDetector {
 
   // Time.
 
-  /** Restarts the timing of silent nodes after a local stall, during which their replies may have gone unread. */
-  #restartTimings(now: number): void {
+  /**
+   * Takes a local stall out of the silences, because replies may have gone unread in it. They are not restarted: a node
+   * that stalls every few seconds would never accuse anybody.
+   */
+  #discount(stalledMs: number): void {
     for (const watch of this.#watches.values()) {
       if (watch.status === 'accused' || watch.silentSince === undefined) continue;
-      clearSilence(watch);
-      watch.mutedSince = undefined;
-      watch.nextAt = now;
+      watch.silentSince += stalledMs;
+      watch.affirmedAt += stalledMs;
+      if (watch.mutedSince !== undefined) watch.mutedSince += stalledMs;
+      if (watch.awaiting) watch.nextAt += stalledMs;
     }
     this.#probes.clearRelays();
   }

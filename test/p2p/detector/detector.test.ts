@@ -291,6 +291,18 @@ describe('our own stops', () => {
     expect(bench.detector.lagMs).toBe(0);
   });
 
+  test('however often we stand still, one that hangs is accused in the end, and no other', () => {
+    const bench = watching();
+    bench.answering.delete(x);
+    for (let ranMs = 0; ranMs < 32_000; ranMs += 800) {
+      if (ranMs <= 28_000) expect(bench.detector.accused()).toEqual([]);
+      bench.now += 1_000;
+      bench.give({ type: 'tick', lateMs: 1_000 });
+      bench.run(800);
+    }
+    expect(bench.detector.accused()).toEqual([x]);
+  });
+
   test.each([1_000, 3_000, 8_000, 60_000])(
     'whichever input comes first after a stop of %i ms, it is no evidence',
     (stopMs) => {

@@ -24,6 +24,20 @@ describe.each(seeds(3))('seed %i', (seed) => {
     await mesh.world.until(() => mesh.agree(nodes, nodes), 15_000);
   });
 
+  test('nodes that all block for one of every two seconds still find out that another hangs', async () => {
+    mesh = new MembersWorld({ seed });
+    const [hung, ...busy] = await mesh.formed(4);
+    mesh.world.pause(hung!.network);
+    for (let round = 0; round < 45 && !mesh.seenAs(busy, hung!, 'unreachable'); round++) {
+      for (const { network } of busy) mesh.world.pause(network);
+      await mesh.world.run(1_000);
+      for (const { network } of busy) mesh.world.resume(network);
+      await mesh.world.run(1_000);
+    }
+    expect(mesh.seenAs(busy, hung!, 'unreachable')).toBe(true);
+    expect(mesh.falseVerdicts(busy, [hung!])).toEqual([]);
+  });
+
   test('a slow node finds out the truth about one that died, without a word against the others', async () => {
     mesh = new MembersWorld({ seed });
     const nodes = await mesh.formed(6);
