@@ -285,8 +285,8 @@ export class FailureDetector {
   // Time.
 
   /**
-   * Takes a local stall out of the silences, because replies may have gone unread in it. They are not restarted: a node
-   * that stalls every few seconds would never accuse anybody.
+   * Subtracts a local stall from each silence, because replies may have gone unread during it. If the timing restarted
+   * instead, a node that stalls every few seconds would never accuse anybody.
    */
   #discount(stalledMs: number): void {
     for (const watch of this.#watches.values()) {

@@ -8,7 +8,7 @@ import { type DetectorTimings, maxHealth } from './timings.ts';
 /** A stall adds one point to the score for each such period. */
 const stallPerPointMs = 500;
 /**
- * A late timer lifts the score to one point for each such period. On a saturated host the event loop may never stall,
+ * A late timer raises the score to one point for each such period. On a saturated host the event loop may never stall,
  * and yet all answers are late.
  */
 const latePerPointMs = 200;

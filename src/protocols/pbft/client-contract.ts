@@ -6,8 +6,8 @@ import type { Accepted } from './validate.ts';
 
 export interface ClientOptions {
   /**
-   * An unanswered request is resent to all validators after this time, or after twice the usual latency if that is
-   * longer. The delay then doubles, up to four times its first value.
+   * An unanswered request is resent to all validators after this time, or later if commands are usually slow
+   * (`retryTimeoutOf`). The delay then doubles twice.
    */
   readonly retryMs: number;
   /** The longest delay before the first retry, whatever the usual latency is. */

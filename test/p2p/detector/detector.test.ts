@@ -291,7 +291,7 @@ describe('our own stops', () => {
     expect(bench.detector.lagMs).toBe(0);
   });
 
-  test('however often we stand still, one that hangs is accused in the end, and no other', () => {
+  test('despite repeated local stalls, a hung subject is eventually accused, and no other is', () => {
     const bench = watching();
     bench.answering.delete(x);
     for (let ranMs = 0; ranMs < 32_000; ranMs += 800) {
