@@ -18,7 +18,7 @@ import { atEndOfTick } from './end-of-tick.ts';
 import type { FrameRoom } from './frame-room.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
-import { readBytes } from './message-streams.ts';
+import { readBytes, setReading } from './message-streams.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
@@ -283,15 +283,15 @@ export class Libp2pChannel implements Channel {
   }
 
   #pauseStream(): void {
-    if (this.#streamPaused || this.#stream.readStatus !== 'readable') return;
+    if (this.#streamPaused) return;
     this.#streamPaused = true;
-    this.#stream.pause();
+    setReading(this.#stream, 'pause');
   }
 
   #resumeStream(): void {
     if (!this.#streamPaused || this.#crowded) return;
     this.#streamPaused = false;
-    if (this.#stream.readStatus === 'paused') this.#stream.resume();
+    setReading(this.#stream, 'resume');
   }
 
   // Closing.

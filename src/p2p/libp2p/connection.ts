@@ -6,7 +6,7 @@ import type { AbortOptions, Connection, MultiaddrConnection } from '@libp2p/inte
 import { AbstractMultiaddrConnection, type SendResult, tryGetNetConfig } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import { asError } from '../../base/errors.ts';
-import { type Bytes, bytesOf, needsNoQueue } from './message-streams.ts';
+import { type Bytes, bytesOf, needsNoQueue, setReading } from './message-streams.ts';
 import { multistreamHeader, nonceBytes, type Opening, openingOf } from './opening.ts';
 
 /** Longer writes are passed on in parts, because WebSockets and relays limit the length of a message. */
@@ -66,7 +66,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
       this.safeDispatchEvent('drain');
     });
     below.addEventListener('close', ({ error, local }) => {
-      if (!below.readableEnded) below.resume(); // Takes over what has not been read.
+      setReading(below, 'resume'); // Takes over what has not been read.
       if (error === undefined) this.onTransportClosed();
       else if (local === true) this.abort(error);
       else this.onRemoteReset();
@@ -173,11 +173,11 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   }
 
   sendPause(): void {
-    if (!this.#below.readableEnded) this.#below.pause();
+    setReading(this.#below, 'pause');
   }
 
   sendResume(): void {
-    if (this.readStatus === 'readable' && !this.#below.readableEnded) this.#below.resume();
+    if (this.readStatus === 'readable') setReading(this.#below, 'resume');
   }
 }
 

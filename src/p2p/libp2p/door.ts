@@ -16,6 +16,7 @@ import type {
 import { asError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Allowance } from '../limits/allowance.ts';
+import { setReading } from './message-streams.ts';
 import { hardenedYamux, MuxerViolation } from './muxer.ts';
 import { ProtocolChoice } from './protocol-choice.ts';
 
@@ -63,7 +64,7 @@ export function yamuxWithDoor(clock: Clock): () => StreamMuxerFactory {
       open(given) {
         keeper = given;
         // Not at once: the other listeners must learn of the connection before its data can end it.
-        queueMicrotask(() => connection.readableEnded || connection.resume());
+        queueMicrotask(() => setReading(connection, 'resume'));
       },
       letIn: (openings) => muxer.letIn(openings),
       watch: () => undefined,

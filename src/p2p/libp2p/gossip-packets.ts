@@ -9,7 +9,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { FrameParser, type FrameViolation, maxHeaderBytes, writeHeader } from './frames.ts';
 import { maxPacketBytes } from './gossip-options.ts';
-import { readBytes } from './message-streams.ts';
+import { readBytes, setReading } from './message-streams.ts';
 
 /**
  * The rate and burst of packets that one peer may send. A large packet counts once per `usualPacketBytes`.
@@ -57,10 +57,8 @@ export class PacketStream extends AbstractStream {
   #rest(): void {
     const inner = this.#inner;
     if (inner.readStatus !== 'readable') return;
-    inner.pause();
-    this.#port.clock.after(this.#port.allowance.waitFor(packetsPerSecond / 10), () => {
-      if (inner.readStatus === 'paused') inner.resume();
-    });
+    setReading(inner, 'pause');
+    this.#port.clock.after(this.#port.allowance.waitFor(packetsPerSecond / 10), () => setReading(inner, 'resume'));
   }
 
   sendCloseWrite(): Promise<void> {

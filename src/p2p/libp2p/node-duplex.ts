@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream';
 import type { MessageStream } from '@libp2p/interface';
-import { readBytes } from './message-streams.ts';
+import { readBytes, setReading } from './message-streams.ts';
 
 /**
  * Returns a stream of Node.js that reads and writes a stream of libp2p. Each of the two ends with the other.
@@ -9,9 +9,7 @@ import { readBytes } from './message-streams.ts';
 export function duplexOf(stream: MessageStream): Duplex {
   const duplex = new Duplex({
     allowHalfOpen: false,
-    read() {
-      if (!stream.readableEnded) stream.resume();
-    },
+    read: () => setReading(stream, 'resume'),
     writev(chunks, done) {
       const bytes = chunks.length === 1 ? chunks[0]?.chunk : Buffer.concat(chunks.map(({ chunk }) => chunk));
       // A closed stream drops what is written, and the reader still gets what has arrived.
@@ -26,12 +24,12 @@ export function duplexOf(stream: MessageStream): Duplex {
     },
   });
   readBytes(stream, (bytes) => {
-    if (!duplex.push(bytes) && stream.status === 'open') stream.pause();
+    if (!duplex.push(bytes) && stream.status === 'open') setReading(stream, 'pause');
   });
   stream.addEventListener('close', ({ error }) => {
     if (error !== undefined) duplex.destroy(error);
     else {
-      if (!stream.readableEnded) stream.resume();
+      setReading(stream, 'resume');
       duplex.once('end', () => duplex.destroy()).push(null);
     }
   });
