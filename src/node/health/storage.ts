@@ -65,8 +65,13 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
   const old = notUpgraded.filter((id) => validators.includes(id)).map(nameOf);
   // While none is upgraded, nothing is half done. A new group is in that state for a moment.
   if (old.length > 0 && old.length < validators.length) {
-    const found = `large values and the quota wait for the upgrade of these validators: ${old.sort().join(', ')}`;
-    yield warn('upgrade', found, 'Upgrade and start them, one at a time. Until then, the former limits apply.');
+    const waiting = storage === undefined ? 'large values and the quota wait' : 'what is new in this release waits';
+    const found = `${waiting} for the upgrade of these validators: ${old.sort().join(', ')}`;
+    yield warn(
+      'upgrade',
+      found,
+      'Upgrade and start them, one at a time. Until then, the former rules and limits apply.',
+    );
   }
   if (missingValues > 0) {
     const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;

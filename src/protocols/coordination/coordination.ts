@@ -74,7 +74,7 @@ export interface OrderingStatus {
   readonly awaitsSeat?: boolean;
   /** The use of the storage when this node last read it. It reads it after its first command, or for `health()`. */
   readonly storage?: StorageUsage | undefined;
-  /** The validators whose upgrade the group waits for, before it takes large values and has a quota. */
+  /** The validators whose upgrade the group waits for, before it moves to the newest format. */
   readonly notUpgraded?: readonly NodeId[] | undefined;
   /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
   readonly copying?: { readonly bytes: number } | undefined;

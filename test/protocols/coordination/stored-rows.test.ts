@@ -10,13 +10,16 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeState, encodeState, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
-import { rowsRootOf } from '../../../src/protocols/coordination/machine/machine.ts';
-import { Known, Replica, type Step, steps } from './machine/everything.ts';
+import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/coordination/machine/machine.ts';
+import { allReducers, Known, Replica, type Step, steps } from './machine/everything.ts';
 
 const file = join(import.meta.dirname, 'stored-log/format-6.gz');
 
+const inFormat6 = () =>
+  new Replica(undefined, (tree) => new CoordinationMachine(allReducers(), undefined, { tree, format: 6 }));
+
 function outcomeOf(commands: readonly Step[]) {
-  const [replica, told] = [new Replica(), createHash('sha256')];
+  const [replica, told] = [inFormat6(), createHash('sha256')];
   for (const step of commands) told.update(encodeValue(replica.step(step)));
   const snapshot = replica.machine.snapshot();
   const pages = replica.machine.tree.store.names('', 1_000).length;
@@ -24,7 +27,7 @@ function outcomeOf(commands: readonly Step[]) {
 }
 
 function renew() {
-  const [replica, known] = [new Replica(), new Known()];
+  const [replica, known] = [inFormat6(), new Known()];
   const large = { hash: 'ab'.repeat(32), bytes: 1 << 20 };
   const entries = Array.from({ length: 300 }, (_, n) => [`k${(n * 37) % 300}`, encodeValue('x'.repeat(n))] as const);
   const first = [

@@ -76,8 +76,8 @@ export class MigratingMachine extends UpgradingMachine {
     return this.#isOld ? inFormat5(this.#freshReducers()).map(withOldRules) : super.reducersFor(format);
   }
 
-  protected override isDue(): boolean {
-    return !this.#isOld && super.isDue();
+  protected override declaredFormat(): number {
+    return this.#isOld ? 0 : super.declaredFormat();
   }
 
   #load(isOld: boolean, snapshot: Uint8Array): void {

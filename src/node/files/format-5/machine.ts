@@ -1,6 +1,6 @@
 /**
  * The machine of a validator. It follows the rules of format 5, with tasks, journals and maps in memory, until every
- * validator has declared format 6. So validators can be upgraded one at a time, and they all convert at one command.
+ * validator has declared a later format. So validators can be upgraded one at a time, and they all convert at one command.
  *
  * A new group starts in format 5 too: nothing tells a validator with an empty log which release founded its group.
  */
@@ -40,18 +40,19 @@ export class UpgradingMachine extends CoordinationMachine {
 
   override apply(command: Uint8Array, context: CommandContext): Uint8Array {
     const answer = super.apply(command, context);
-    if (this.format < rowsFormat && this.isDue()) this.convert(this.#freshReducers().filter(isOnRows));
+    const declared = this.declaredFormat();
+    if (declared > this.format) this.upgradeTo(declared);
     return answer;
   }
 
   protected override reducersFor(format: number): Reducers {
-    return format === rowsFormat ? this.#freshReducers() : inFormat5(this.#freshReducers());
+    return format >= rowsFormat ? this.#freshReducers() : inFormat5(this.#freshReducers());
   }
 
-  /** Returns true once the state must be converted. */
-  protected isDue(): boolean {
+  /** Returns the newest format that all validators have declared, or 0. */
+  protected declaredFormat(): number {
     const machines = this.inMemory('machines');
-    return machines instanceof StateMachinesReducer && machines.versionOf(formatMachine.name) >= rowsFormat;
+    return machines instanceof StateMachinesReducer ? machines.versionOf(formatMachine.name) : 0;
   }
 }
 

@@ -107,7 +107,7 @@ export class CommandClient {
     this.#parts = parts;
     this.#sender = new ValueSender({ ...parts, repeat: (command, options) => this.#repeat(command, options) });
     this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
-    this.#upgrade = new Upgrade(parts.clock, (options) => this.#ask({ kind: 'storage.ready' }, options));
+    this.#upgrade = new Upgrade(parts.clock, (query, options) => this.#ask(query, options));
   }
 
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
@@ -209,9 +209,14 @@ export class CommandClient {
     return mayBeEarly(answer) ? this.#upgrade.again(answer, () => this.#ask(query, options), options) : answer;
   }
 
-  /** Returns true if the group is in format 6, which has large values and rows. Rejects like `query`. */
+  /** Returns true if the group has large values and rows, as it does from format 6 on. Rejects like `query`. */
   isUpgraded(options?: OrderingOptions): Promise<boolean> {
     return this.#upgrade.isDone(options);
+  }
+
+  /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
+  hasFormat(format: number, options: OrderingOptions = {}): Promise<boolean> {
+    return this.#upgrade.hasFormat(format, options);
   }
 
   /** Returns an input that a repeated command must match. Format 5 compares bytes, so there its keys are sorted. */

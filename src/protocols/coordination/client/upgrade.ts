@@ -1,9 +1,10 @@
-/** Lets a client wait for its group to switch to format 6, which a new group does in its first moments. */
+/** Lets a client wait for its group to switch to a format with rows, which a new group does in its first moments. */
 import { QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { Answer } from '../machine/context.ts';
+import { newestFormat, rowsFormat } from '../machine/snapshot.ts';
 import type { Refusal } from './answers.ts';
-import type { OrderingOptions } from './ordering.ts';
+import type { OrderingOptions, Sent } from './ordering.ts';
 
 /** How long a call waits for the switch, in milliseconds. A rolling upgrade takes longer than anybody would wait. */
 const patienceMs = 5_000;
@@ -18,23 +19,35 @@ export const mayBeEarly = (answer: Answer): answer is Answer & { readonly ok: fa
 
 export class Upgrade {
   readonly #clock: Clock;
-  readonly #ask: (options?: OrderingOptions) => Promise<Answer>;
-  #isDone = false;
+  readonly #ask: (query: Sent, options?: OrderingOptions) => Promise<Answer>;
+  /** The newest format that the group is known to have reached. */
+  #reached = 0;
   #hopesUntil: number | undefined;
 
-  /** `ask` sends the query `storage.ready`. */
-  constructor(clock: Clock, ask: (options?: OrderingOptions) => Promise<Answer>) {
+  constructor(clock: Clock, ask: (query: Sent, options?: OrderingOptions) => Promise<Answer>) {
     this.#clock = clock;
     this.#ask = ask;
   }
 
   get isKnown(): boolean {
-    return this.#isDone;
+    return this.#reached >= rowsFormat;
   }
 
-  async isDone(options?: OrderingOptions): Promise<boolean> {
-    if (!this.#isDone && (await this.#ask(options)).ok) this.#isDone = true;
-    return this.#isDone;
+  isDone(options?: OrderingOptions): Promise<boolean> {
+    return this.#hasReached(rowsFormat, options);
+  }
+
+  /** Returns true if the group is in this format or a later one. A new group gets the moments that it needs. */
+  async hasFormat(format: number, options: OrderingOptions): Promise<boolean> {
+    if (await this.#hasReached(format, options)) return true;
+    return !this.isKnown && (await this.isDoneSoon(options)) && this.#hasReached(format, options);
+  }
+
+  async #hasReached(format: number, options: OrderingOptions | undefined): Promise<boolean> {
+    if (this.#reached >= format) return true;
+    const { ok } = await this.#ask({ kind: 'storage.ready', ...(format > rowsFormat && { format }) }, options);
+    if (ok) this.#reached = Math.max(this.#reached, format);
+    return ok;
   }
 
   /** Like `isDone`, but gives a new group the moments that it needs. */
@@ -58,8 +71,12 @@ export class Upgrade {
   /** Sends again after the switch what was refused with `answer`, for which `mayBeEarly` holds. */
   async again(answer: Refusal, send: () => Promise<Answer>, options: OrderingOptions = {}): Promise<Answer> {
     const until = this.#clock.now() + Math.min(patienceMs, options.timeoutMs ?? patienceMs);
-    this.#isDone = false; // This node may follow another group by now.
-    if ((await this.isDone(options)) || (await this.#isDoneBy(until, options))) return send();
+    this.#reached = 0; // This node may follow another group by now.
+    if ((await this.isDone(options)) || (await this.#isDoneBy(until, options))) {
+      const isNewest = await this.#hasReached(newestFormat, options);
+      const second = await send();
+      if (isNewest || second.ok || second.data['reason'] !== 'malformed') return second;
+    }
     throw notUpgraded(String(answer.data['kind'] ?? 'a value with an Error, half a surrogate pair or __proto__'));
   }
 }
@@ -67,6 +84,6 @@ export class Upgrade {
 const notUpgraded = (kind: string): QuorateError =>
   new QuorateError(
     'WRONG_VERSION',
-    `The validators cannot do this yet (${kind}): what is new in this release, such as large values or a time zone, needs every validator to run it. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
+    `The validators cannot do this yet (${kind}): what is new in this release needs every validator to run it. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
     { kind, reason: 'not-upgraded' },
   );

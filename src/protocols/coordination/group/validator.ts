@@ -16,7 +16,6 @@ import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
-import { rowsFormat } from '../machine/snapshot.ts';
 import type { ValueKeeper } from '../values/value-keeper.ts';
 import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
@@ -159,10 +158,10 @@ export class Validator {
   }
 
   /** Returns what a new validator would have to copy, or undefined if this replica cannot tell. */
-  size(): { readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean } | undefined {
+  size(): { readonly format: number; readonly bytes: number; readonly hasValues: boolean } | undefined {
     const { machine } = this.#application;
     return this.#read(() => ({
-      hasRows: machine.format >= rowsFormat,
+      format: machine.format,
       bytes: machine.storedBytes,
       hasValues: machine.values.after(undefined, 1).length > 0,
     }));

@@ -25,7 +25,7 @@ import type { AnyRowReducer } from './row-reducer.ts';
 import { noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { node, schemaFor, whole } from './shapes.ts';
-import { memoryFormat, readSnapshot, rowsFormat } from './snapshot.ts';
+import { memoryFormat, newestFormat, readSnapshot, rowsFormat } from './snapshot.ts';
 import type { MachineValues } from './value-counts.ts';
 
 export type { MachineEvent } from './sequencer.ts';
@@ -38,6 +38,8 @@ export interface MachineStorage {
   readonly tree?: RowTree | undefined;
   /** The quota until a validator declares one. It must be the same at every replica. */
   readonly quotaBytes?: number | undefined;
+  /** The format of a machine that begins with rows. Default: the newest. */
+  readonly format?: number | undefined;
 }
 
 /** Changing one item takes as long as producing this many result bytes. Measured: 3 µs. */
@@ -60,7 +62,7 @@ export class CoordinationMachine implements Application {
     this.tree = storage.tree ?? new RowTree();
     this.#firstQuota = storage.quotaBytes ?? firstQuotaBytes;
     this.#memory = new MemoryMachine(this.#sequencer, maxBytes);
-    this.#rows = new RowMachine(this.tree, this.#firstQuota, this.#sequencer);
+    this.#rows = new RowMachine(this.tree, this.#firstQuota, this.#sequencer, storage.format ?? newestFormat);
     this.#use(reducers);
   }
 
@@ -69,8 +71,11 @@ export class CoordinationMachine implements Application {
     return [...this.#memory.reducers, ...this.#rows.reducers];
   }
 
-  /** Moves to format 6. Each of these reducers takes over the state of the one in memory that has its name. */
-  protected convert(reducers: readonly AnyRowReducer[]): void {
+  /** Moves to a later format. Coming from format 5, each reducer on rows takes over the one in memory of its name. */
+  protected upgradeTo(format: number): void {
+    this.#rows.format = format;
+    if (this.#rows.isUsed) return;
+    const reducers = this.reducersFor(format).filter(isOnRows);
     this.#rows.use(reducers);
     for (const { name } of reducers) {
       const former = this.#memory.remove(name);
@@ -83,7 +88,7 @@ export class CoordinationMachine implements Application {
   }
 
   get format(): number {
-    return this.#rows.isUsed ? rowsFormat : memoryFormat;
+    return this.#rows.isUsed ? this.#rows.format : memoryFormat;
   }
 
   /** The bytes of all rows and large values. */
@@ -170,13 +175,14 @@ export class CoordinationMachine implements Application {
   restore(snapshot: Uint8Array): void {
     const state = readSnapshot(snapshot);
     const reducers = this.reducersFor(state.format);
-    if (state.format === rowsFormat && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
+    if (state.format >= rowsFormat && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
     const { time, token, revision } = state;
     Object.assign(this.#sequencer, { time, token, revision });
     // The owner of the machine notifies subscribers of the gap.
     this.#sequencer.takeEvents();
     this.tree.open(state.root);
     this.#rows.store.restore(state.totals ?? noTotals(this.#firstQuota));
+    this.#rows.format = state.format;
     this.#use(reducers);
     this.#memory.restore(state);
   }
@@ -197,7 +203,7 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
     const reducer = this.#reducer(parsed);
     const checked = reducer && valid(this.#commandsOf(reducer), parsed);
-    if (reducer === undefined || checked === undefined) return invalid(parsed);
+    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
     if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
     return this.#memory.apply(reducer, checked, client, command.length);
   }
@@ -205,6 +211,10 @@ export class CoordinationMachine implements Application {
   #commandsOf(reducer: Reducers[number]): v.GenericSchema<unknown, { kind: string }> {
     const isFormer = !isOnRows(reducer) && this.format < rowsFormat;
     return (isFormer && reducer.commandsInFormat5) || reducer.commands;
+  }
+
+  #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {
+    return isOnRows(reducer) && (reducer.since?.(request) ?? rowsFormat) > this.format;
   }
 
   #lose(value: Value, client: NodeId): Answer {
@@ -225,7 +235,7 @@ export class CoordinationMachine implements Application {
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-query' });
     const reducer = this.#reducer(parsed);
     const checked = reducer && valid(reducer.queries, parsed);
-    if (reducer === undefined || checked === undefined) return invalid(parsed);
+    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
     return isOnRows(reducer) ? reducer.query(checked, this.#rows.store.reader) : reducer.query(checked);
   }
 

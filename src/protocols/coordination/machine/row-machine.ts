@@ -26,6 +26,8 @@ export class RowMachine {
   readonly store: RowStore;
   /** Those given to `use`. */
   reducers: readonly AnyRowReducer[] = [];
+  /** The format of the state while there are reducers. */
+  format: number;
   readonly #sequencer: Sequencer;
   readonly #deadlines: RowDeadlines;
   readonly #values: ValuesReducer;
@@ -34,7 +36,8 @@ export class RowMachine {
   /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
   #budget = { seq: -1, writes: 0 };
 
-  constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer) {
+  constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer, format: number) {
+    this.format = format;
     this.store = new RowStore(tree, quotaBytes);
     this.#sequencer = sequencer;
     this.#values = new ValuesReducer(this.store.values);
@@ -189,9 +192,11 @@ export class RowMachine {
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
     const { time, validators } = this.#sequencer;
     const { worked, nextToken, emit, rows, schedule, unschedule } = entry[1];
+    const { format } = this;
     const forward = this.#forward;
     // Without a spread, which costs as much as writing a row.
-    return [entry[0], { time, validators, worked, nextToken, emit, rows, schedule, unschedule, client, forward }];
+    const context = { time, validators, format, worked, nextToken, emit, rows, schedule, unschedule, client, forward };
+    return [entry[0], context];
   }
 
   #contextOf(name: string): RowContext {
@@ -199,6 +204,7 @@ export class RowMachine {
     return {
       ...this.#sequencer.context(),
       rows,
+      format: this.format,
       schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
       unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
     };

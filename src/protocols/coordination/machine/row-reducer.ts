@@ -27,6 +27,8 @@ export interface RowDeadline {
 
 export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
   readonly rows: Rows;
+  /** The format of the agreed state. A rule that a released format lacks may apply only in a later one. */
+  readonly format: number;
   /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
   schedule(deadline: RowDeadline, payer: Payer): void;
   unschedule(deadline: RowDeadline): void;
@@ -54,6 +56,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   /** A command or query of another shape is answered with `INVALID_ARGUMENT`. */
   readonly commands: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
+  /** Returns the first format that knows this request with all its fields. Earlier ones refuse it as malformed. */
+  since?(request: Command | Query): number;
   needOf(command: Command): Need;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: RowReader): Answer;

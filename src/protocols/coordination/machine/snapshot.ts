@@ -4,11 +4,16 @@ import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { knownNode } from './shapes.ts';
 
-/** Increase this when the same commands lead to other answers or snapshots. `stored-rows.test.ts` detects that. */
+/**
+ * A released format is frozen: the same commands must lead to the same answers and snapshots (`stored-rows.test.ts`).
+ * A group moves to a newer one when all its validators have declared it (`format-machine.ts`).
+ */
+export const newestFormat = 7;
+/** The first format with rows. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
 export const memoryFormat = 5;
-const readFormats = [4, memoryFormat, rowsFormat];
+const readFormats = [4, memoryFormat, rowsFormat, newestFormat];
 
 /** Thrown by `restore`. The owner of the machine then starts again with one that migrates the state. */
 export class Format1Error extends Error {
@@ -55,7 +60,7 @@ export function readSnapshot(snapshot: Uint8Array): MachineSnapshot {
   if (format === 1) throw new Format1Error('The agreed state is in format 1, which needs a migration.');
   if (!readFormats.includes(format)) {
     throw new Error(
-      `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1, 4, 5 and 6. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+      `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
     );
   }
   return v.parse(schema, value);

@@ -8,13 +8,14 @@ import { quotaAmong } from './quota.ts';
 import type { Need, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
+import { rowsFormat } from './snapshot.ts';
 
 /** A validator says how much its disk can hold. It repeats that when the validators change. */
 const commands = v.strictObject({ kind: v.literal('storage.quota'), bytes: whole(1, 2 ** 50) });
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('storage.usage') }),
-  /** Has an empty answer. Format 5 refuses it. */
-  v.strictObject({ kind: v.literal('storage.ready') }),
+  /** Has an empty answer. Formats before `format` refuse it. Without that field, only format 5 does. */
+  v.strictObject({ kind: v.literal('storage.ready'), format: v.optional(whole(rowsFormat + 1)) }),
 ]);
 type Command = v.InferOutput<typeof commands>;
 type Query = v.InferOutput<typeof queries>;
@@ -53,6 +54,10 @@ export class StorageReducer implements RowReducer<Command, Query> {
 
   constructor(totals: Totals) {
     this.#totals = totals;
+  }
+
+  since(request: Command | Query): number {
+    return (request.kind === 'storage.ready' && request.format) || rowsFormat;
   }
 
   needOf(): Need {

@@ -105,9 +105,8 @@ export class StorageWatch {
   /** Asks the validators. */
   async usage(options: OrderingOptions & InScope = {}): Promise<StorageUsage> {
     checkCall('storage', usageArguments, options);
-    const { client } = this.#tools;
     const within = { signal: options.signal, timeoutMs: options.timeoutMs };
-    if (!(await client.isUpgraded(within))) await this.#askWhoLacksFormat(within);
+    await this.#askWhoLacksFormat(within);
     return this.#readUsage(within);
   }
 
@@ -160,8 +159,9 @@ export class StorageWatch {
     const within = { timeoutMs: readMs };
     [this.#isReading, this.#isDue] = [true, false];
     try {
+      if (this.#isWatched) await this.#askWhoLacksFormat(within);
       if (await client.isUpgraded(within)) await this.#readUsage(within);
-      else if (this.#isWatched) await this.#askWhoLacksFormat(within);
+      else this.#usage = undefined;
     } catch (error) {
       this.#seen.work = ''; // `look` tries again.
       if (!isExpected(error) && !this.#isStopped) onError(error, 'reading the use of the storage');
@@ -173,7 +173,6 @@ export class StorageWatch {
   async #readUsage(within: OrderingOptions): Promise<StorageUsage> {
     const { client, clock } = this.#tools;
     this.#usage = understood(usageSchema, accepted(await client.query({ kind: 'storage.usage' }, within)));
-    this.#notUpgraded = undefined;
     const usage = describeUsage(this.#usage, clock.wallNow());
     this.#onUsage(usage);
     return usage;
@@ -182,9 +181,12 @@ export class StorageWatch {
   /** Earlier releases have no query for this. They name the validators when they refuse a command of the machine. */
   async #askWhoLacksFormat(within: OrderingOptions): Promise<void> {
     const { name, version } = formatMachine;
+    if (await this.#tools.client.hasFormat(version, within)) {
+      this.#notUpgraded = undefined;
+      return;
+    }
     const command = { kind: 'machines.submit', name, version, command: encodePayload(null, 8) };
     const answer = await this.#tools.client.submit(command, within);
-    this.#usage = undefined;
     this.#notUpgraded = answer.ok ? undefined : understood(v.array(knownNode), answer.data['waitingFor']);
   }
 }

@@ -90,3 +90,24 @@ test('a total takes the bounds of its period only after the switch, since earlie
   for (const client of [0, 1, 2]) replica.step(declaring(client));
   expect(answer()).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'other-period' }] });
 });
+
+test('format 7 begins with the declaration of the last validator, and is kept in the snapshot', () => {
+  const replica = upgrading();
+  const machines = [...declared, ['quorate.format', 7], ['quorate.format', 6]];
+  const declare7 = (client: number) =>
+    replica.step({ client, afterMs: 0, command: { kind: 'machines.declare', machines } });
+  const isReady = () => ask(replica, { kind: 'storage.ready', format: 7 });
+  declare7(0);
+  declare7(1);
+  replica.step(declaring(2));
+  const before = replica.machine.snapshot();
+  expect([replica.machine.format, isReady()]).toMatchObject([
+    6,
+    { value: ['INVALID_ARGUMENT', { reason: 'malformed' }] },
+  ]);
+  declare7(2);
+  replica.restart();
+  expect([replica.machine.format, isReady()]).toMatchObject([7, { value: [undefined] }]);
+  replica.machine.restore(before);
+  expect(replica.machine.format).toBe(6);
+});

@@ -29,6 +29,12 @@ test('during a rolling upgrade it fails within seconds, with advice', async () =
   expect(await sendAcross(60_000)).toMatchObject({ code: 'WRONG_VERSION', data: { reason: 'not-upgraded' } });
 });
 
-test('a command that is malformed in format 6 too keeps its refusal', async () => {
+test('a command that is malformed in the newest format too keeps its refusal', async () => {
   expect(await sendAcross(0, malformed)).toEqual(malformed);
+});
+
+test('a command that needs the newest format fails with advice in a group that is still in format 6', async () => {
+  const upgrade = new Upgrade(new ManualClock(), async (query) => ('format' in query ? malformed : done()));
+  expect([await upgrade.hasFormat(6, {}), await upgrade.hasFormat(7, {})]).toEqual([true, false]);
+  await expect(upgrade.again(malformed, async () => malformed)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
 });

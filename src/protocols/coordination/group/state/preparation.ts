@@ -15,6 +15,7 @@ import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { Group } from '../../../pbft/group.ts';
 import { quorum } from '../../../pbft/quorum.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
+import { rowsFormat } from '../../machine/snapshot.ts';
 import type { GroupTools } from '../traffic.ts';
 import type { Validator } from '../validator.ts';
 import type { Answer, Question, ReadinessExchange } from './readiness.ts';
@@ -67,13 +68,14 @@ export class Preparation {
       await pause(tools.clock, askAgainMs);
       return new Map([[tools.identity.id, { isReady: false, bytes: 0, failure: tools.ownFailure()?.message }]]);
     }
-    if (!size.hasRows) return new Map();
+    const { format } = size;
+    if (format < rowsFormat) return new Map();
     const present = validator.group.validators;
     const newcomers = validators.filter((id) => !present.includes(id));
     const isAnyLeaving = present.some((id) => !validators.includes(id)) || !present.includes(tools.identity.id);
     const needed = isAnyLeaving && size.hasValues ? quorum(validators.length, f) : 0;
     const isSmall = needed === 0 && size.bytes < smallBytes;
-    const question = isSmall ? { group } : { group, seq: validator.replica.status().executed };
+    const question = isSmall ? { group, format } : { group, format, seq: validator.replica.status().executed };
     // A candidate knows only the founders, which may all be gone.
     const succession = isSmall ? undefined : validator.catchUp();
     if (succession !== undefined) for (const id of newcomers) tools.traffic.send(id, succession);

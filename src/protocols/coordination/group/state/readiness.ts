@@ -7,6 +7,7 @@ import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import { reach } from '../../../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../../../p2p/network.ts';
 import { frameAs, whole } from '../../machine/shapes.ts';
+import { newestFormat, rowsFormat } from '../../machine/snapshot.ts';
 
 const readinessProtocol = '/quorate/readiness/1';
 const maxFrameBytes = 8_192;
@@ -15,20 +16,22 @@ const maxFailureLength = 1_024;
 const looks = 25;
 const lookMs = 10;
 
-/** Without `seq`, it asks only whether the node speaks this protocol. */
-const question = v.object({ group: v.string(), seq: v.optional(whole()) });
+/** Without `seq`, it asks only whether the node knows the format of the group's state. */
+const question = v.object({ group: v.string(), format: v.optional(whole()), seq: v.optional(whole()) });
 const answer = v.object({
   /** True if the node has executed `seq`, and has the rows and the large values of that time. */
   isReady: v.boolean(),
   /** The size of its stores. */
   bytes: whole(),
+  /** The newest format that it knows. Default 6. */
+  format: v.optional(whole()),
   /** Why it cannot copy. */
   failure: v.optional(v.pipe(v.string(), v.maxLength(maxFailureLength))),
 });
 export type Question = v.InferOutput<typeof question>;
 export type Readiness = v.InferOutput<typeof answer>;
 
-/** `old`: it is connected, and lacks this protocol. `silent`: it is connected, and has not answered in time. */
+/** `old`: it is connected, and lacks this protocol or the format. `silent`: it is connected, and has not answered in time. */
 export type Answer = Readiness | 'old' | 'silent' | 'absent';
 
 export interface ReadinessParts {
@@ -66,7 +69,9 @@ export class ReadinessExchange {
         onClose: () => arrived.resolve(undefined),
       });
       channel.send(encodePayload(asked, maxFrameBytes));
-      return (await untilAborted(arrived.promise, signal)) ?? 'absent';
+      const given = await untilAborted(arrived.promise, signal);
+      if (given === undefined) return 'absent';
+      return (given.format ?? rowsFormat) < (asked.format ?? rowsFormat) ? 'old' : given;
     } catch {
       if (!network.isConnected(peer)) return 'absent';
       return channel === undefined && !signal.aborted ? 'old' : 'silent';
@@ -94,7 +99,9 @@ export class ReadinessExchange {
 
   async #reply(channel: Channel, asked: Question): Promise<void> {
     try {
-      channel.send(encodePayload(await this.#answer(channel.peer, asked), maxFrameBytes));
+      channel.send(
+        encodePayload({ ...(await this.#answer(channel.peer, asked)), format: newestFormat }, maxFrameBytes),
+      );
     } catch (error) {
       if (!this.#stopping.signal.aborted) this.#parts.onError(error, 'telling a validator what this node has copied');
       channel.abort(new Error('There is no answer.'));

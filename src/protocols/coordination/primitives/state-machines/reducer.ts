@@ -24,6 +24,8 @@ import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
 /** The most machines per group, and the most definitions per validator. */
 export const maxMachines = 64;
+/** Reserved: see `format-machine.ts`. */
+export const formatMachineName = 'quorate.format';
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
 const version = whole(1);
@@ -71,9 +73,10 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   /** Throws `INVALID_OPTIONS` for one definition given twice, or too many. */
   constructor(definitions: readonly AnyStateMachine[]) {
     for (const definition of definitions) this.#definitions.set(idOf(definition.name, definition.version), definition);
-    if (this.#definitions.size !== definitions.length || definitions.length > maxMachines) {
+    const given = definitions.filter((one) => one.name !== formatMachineName).map((one) => idOf(one.name, one.version));
+    if (this.#definitions.size !== definitions.length || given.length > maxMachines) {
       const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
-      throw new QuorateError('INVALID_OPTIONS', why, { given: definitions.map((one) => idOf(one.name, one.version)) });
+      throw new QuorateError('INVALID_OPTIONS', why, { given });
     }
   }
 
