@@ -34,7 +34,9 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   /** The first bytes that the peer sent, up to the length of a nonce. */
   first: Uint8Array = new Uint8Array(0);
   /** The peer's first bytes, plain or decrypted, are not the start of a libp2p connection. */
-  wrongKey = false;
+  hasWrongOpening = false;
+  /** How long a dialler stays silent between the nonces and its first encrypted bytes (dialer.ts). */
+  cipherDelayMs = 0;
   /** The peer did not prove the identity that the dialled address names. */
   wrongPeer = false;
   bytesRead = 0;
@@ -139,13 +141,19 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
     const opening = openingOf(this.first);
     if (opening === undefined) return;
     this.#opened.resolve(opening);
-    if (opening === (this.#expected ?? opening) || this.status !== 'open') return;
-    this.wrongKey = true;
-    // The peer may be waiting for this node's first bytes. The header shows it that this node has no key.
-    if (opening === 'nonce' && this.direction === 'inbound') this.#below.send(multistreamHeader);
+    if (opening !== (this.#expected ?? opening)) this.refuseOpening(opening);
+  }
+
+  /** Ends a connection whose first bytes, plain or decrypted, are not the expected ones. */
+  refuseOpening(opening: Opening): void {
+    if (this.status !== 'open') return;
+    this.hasWrongOpening = true;
+    // The dialler is waiting for bytes. The plain header shows it that its key is not this node's, and reveals nothing.
+    const mayAnswer = this.direction === 'inbound' && this.#below.writeStatus === 'writable';
+    if (opening === 'nonce' && mayAnswer) this.#below.send(multistreamHeader);
     // Close first: a reset could make the peer discard the bytes that tell it what is wrong.
     this.#below.close().catch((error: unknown) => this.#below.abort(asError(error)));
-    this.abort(new Error('Only one side of the connection uses a network key.'));
+    this.abort(new Error('The peer did not open the connection as a node with the same network key does.'));
   }
 
   override send(data: Bytes): boolean {

@@ -4,7 +4,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
 import type { GuardedConnection } from './connection.ts';
-import { nonceBytes } from './opening.ts';
+import { isMarked, nonceBytes } from './opening.ts';
 import { DialFailure } from './transport.ts';
 
 export interface DialCircumstances {
@@ -47,19 +47,29 @@ export function dialError(error: unknown, circumstances: DialCircumstances): Quo
 export function inboundFailure(error: unknown, connection: GuardedConnection | undefined, keyed: boolean): string {
   if (connection === undefined) return `a connection that was not accepted (${messageOf(error)})`;
   if (keysDiffer(connection, keyed)) return 'WRONG_NETWORK_KEY: a connection with another network key, or without one';
-  if (connection.wrongKey) return 'a connection that does not speak libp2p';
+  if (connection.hasWrongOpening) return 'a connection that does not speak libp2p';
   return `a connection that could not be secured (${messageOf(error)})`;
 }
 
-function keysDiffer({ wrongKey, first, bytesRead, hasCipher }: GuardedConnection, keyed: boolean): boolean {
-  if (wrongKey) return !looksLikeText(first) || keyed;
-  // The nonces were exchanged, and then the peer disconnected after this node's first encrypted bytes.
-  return hasCipher && bytesRead === nonceBytes;
+/** Goes by what the peer has sent. The end of a connection proves nothing. */
+function keysDiffer({ hasWrongOpening, first, bytesRead }: GuardedConnection, keyed: boolean): boolean {
+  // A peer with a key sends its nonce, and then waits for one.
+  return hasWrongOpening && !looksLikeText(first) && (keyed || bytesRead === nonceBytes);
 }
 
-/** Returns whether all bytes are printable. A random 24-byte nonce almost never is. */
+/** Returns whether a failed dial ended as it does at a node of an earlier release that has another key. */
+export function mayHideWrongKey(error: unknown): boolean {
+  if (!(error instanceof DialFailure) || error.connection === undefined) return false;
+  const { hasCipher, bytesRead, first } = error.connection;
+  return hasCipher && bytesRead === nonceBytes && !isMarked(first) && !looksLikeText(first);
+}
+
+/** The start of a nonce may be printable for a few bytes, but almost never for this many. */
+const minTextBytes = 12;
+
 function looksLikeText(bytes: Uint8Array): boolean {
-  return bytes.length > 0 && bytes.every((byte) => (byte >= 0x20 && byte < 0x7f) || byte === 0x0a || byte === 0x0d);
+  const isPrintable = (byte: number): boolean => (byte >= 0x20 && byte < 0x7f) || byte === 0x0a || byte === 0x0d;
+  return bytes.length >= minTextBytes && bytes.every(isPrintable);
 }
 
 /** Returns the error for an address that was not dialled because its host is in backoff. */
@@ -75,7 +85,7 @@ function identityInUse(address: string, self: NodeId): QuorateError {
   );
 }
 
-function wrongNetworkKey(address: string, keyed: boolean, cause: unknown): QuorateError {
+export function wrongNetworkKey(address: string, keyed: boolean, cause: unknown): QuorateError {
   return new QuorateError(
     'WRONG_NETWORK_KEY',
     `The node at ${address} ${keyed ? 'has another network key, or none' : 'has a network key, and this one has none'}. Give all nodes of a mesh the same networkKey.`,

@@ -15,7 +15,7 @@ import { refusalError } from '../admission/handshake.ts';
 import { FutileDials } from '../limits/futile-dials.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
-import { dialError, isOwnKey, resting } from './dial-error.ts';
+import { dialError, isOwnKey, mayHideWrongKey, resting, wrongNetworkKey } from './dial-error.ts';
 import { networkOf } from './inbound-gate.ts';
 import { SelfMeetings } from './self-meeting.ts';
 import type { Sessions } from './sessions.ts';
@@ -28,10 +28,16 @@ export interface DialerPort {
   readonly sessions: Sessions;
   readonly events: Emitter<NetworkEvents>;
   ownAddresses(): readonly string[];
-  dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
+  dial(address: Multiaddr, signal: AbortSignal, cipherDelayMs: number): Promise<Connection>;
   /** Returns why a peer may not be connected; undefined when it may. */
   denial(peer: NodeId): string | undefined;
 }
+
+/**
+ * A node of an earlier release answers a wrong key only by hanging up. So the dial is repeated, with these pauses before
+ * the first encrypted bytes. The key is blamed only if every connection outlasts its pause, and ends on those bytes.
+ */
+const cipherDelaysMs = [0, 50, 100, 200];
 
 export class Dialer {
   readonly #port: DialerPort;
@@ -110,15 +116,16 @@ export class Dialer {
     }
   }
 
-  async #connection(target: Multiaddr, address: string, signal: AbortSignal): Promise<Connection> {
+  async #connection(target: Multiaddr, address: string, signal: AbortSignal, trial = 0): Promise<Connection> {
     const begun = this.#port.clock.now();
     try {
-      return await this.#port.dial(target, signal);
+      return await this.#port.dial(target, signal, cipherDelaysMs[trial] ?? 0);
     } catch (cause) {
+      if (!signal.aborted && mayHideWrongKey(cause)) {
+        if (trial + 1 < cipherDelaysMs.length) return this.#connection(target, address, signal, trial + 1);
+        throw wrongNetworkKey(address, true, cause);
+      }
       if (signal.aborted && !isOwnKey(cause)) {
-        const { keyed, self } = this.#port;
-        const error = dialError(cause, { address, keyed, self, reachedOurselves: false });
-        if (error.code === 'WRONG_NETWORK_KEY') throw error;
         throw cause instanceof DialFailure && cause.connection?.bytesRead ? stalled(address) : signal.reason;
       }
       const reachedOurselves = isOwnKey(cause) && (await this.#selfMeetings.explain(begun));

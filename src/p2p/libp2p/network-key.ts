@@ -11,7 +11,8 @@
  * - It has a key, and the decrypted start is not the header: the peer has a different key.
  * - It has a key, and the raw start is the header: the peer has no key.
  * - It has no key, and the start is 24 bytes other than the header: that is a nonce, so the peer has a key.
- * The wire format is standard libp2p. Only the diagnosis is added.
+ * A listener answers a wrong key with the plain header, so that the dialler has this evidence too. Earlier releases only
+ * hang up, like a broken connection; a mark in the nonce tells them apart. The wire format is standard libp2p.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { ConnectionProtector } from '@libp2p/interface';
@@ -19,8 +20,9 @@ import { byteStream } from '@libp2p/utils';
 import { xsalsa20 } from '@noble/ciphers/salsa.js';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { pause, realClock } from '../../base/runtime/clock.ts';
 import { GuardedConnection } from './connection.ts';
-import { multistreamHeader, nonceBytes, openingOf } from './opening.ts';
+import { multistreamHeader, nonceBytes, nonceMark, openingOf } from './opening.ts';
 import { judgeEncryption } from './protocol-choice.ts';
 
 /** The cipher works on blocks, and has a number of 32 bits for each. */
@@ -44,19 +46,21 @@ export function keyProof(networkKey: string, from: NodeId, to: NodeId): Uint8Arr
   return new Uint8Array(hmac.update(`quorate hello\0${from}\0${to}`).digest());
 }
 
-/** Returns a libp2p connection protector. If the peer has a different key, it sets `wrongKey` and aborts. */
+/** Returns a libp2p connection protector. If the peer has a different key, it ends the connection. */
 export function protectorOf(networkKey: string): () => ConnectionProtector {
   const key = Buffer.from(networkKey, 'hex');
   return () => ({
     async protect(connection, options) {
       if (!(connection instanceof GuardedConnection)) throw new Error('unreachable: every transport is guarded');
-      const nonce = randomBytes(nonceBytes);
+      const nonce = Buffer.concat([randomBytes(nonceBytes - nonceMark.length), nonceMark]);
       const stream = byteStream(connection);
       const [theirs] = await Promise.all([
         stream.read({ ...options, bytes: nonceBytes }),
         stream.write(nonce, options),
       ]);
       stream.unwrap();
+      if (connection.cipherDelayMs > 0) await pause(realClock, connection.cipherDelayMs, options?.signal);
+      if (connection.status !== 'open') throw new Error('The connection closed after the nonces.');
       connection.useCipher({
         decrypt: checkingStart(connection, xSalsa20(connection, key, theirs.slice())),
         encrypt: xSalsa20(connection, key, nonce),
@@ -95,8 +99,7 @@ function checkingStart(connection: GuardedConnection, decrypt: Transform): Trans
     if (isChecked) return plain;
     start = Buffer.concat([start, plain]).subarray(0, multistreamHeader.length);
     if (openingOf(start) === 'nonce') {
-      connection.wrongKey = true;
-      connection.abort(new QuorateError('WRONG_NETWORK_KEY', 'The peer has another network key.'));
+      connection.refuseOpening('nonce');
       return nothing;
     }
     const verdict = judge(plain);

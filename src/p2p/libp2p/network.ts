@@ -104,7 +104,7 @@ export class Libp2pNetwork implements Network {
       sessions: this.#sessions,
       events: this.#events,
       ownAddresses: () => this.#node?.addresses() ?? [],
-      dial: (address, signal) => this.#dial(address, signal),
+      dial: (...dial) => this.#dial(...dial),
       denial: (peer) => this.#denial(peer),
     });
     this.#streams = new Streams({
@@ -239,9 +239,9 @@ export class Libp2pNetwork implements Network {
     return this.#dialer.connect(address, options);
   }
 
-  async #dial(address: Multiaddr, signal: AbortSignal): Promise<Connection> {
+  async #dial(address: Multiaddr, signal: AbortSignal, cipherDelayMs: number): Promise<Connection> {
     if (this.#node === undefined || this.#state !== 'started') throw stopped();
-    const connection = await this.#node.dial(address, signal);
+    const connection = await this.#node.dial(address, signal, cipherDelayMs);
     const session = this.#sessions.of(connection);
     if (session !== undefined) session.isForMesh = true;
     return connection;

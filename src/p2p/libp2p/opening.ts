@@ -2,8 +2,13 @@
 
 /** Length prefix, name and newline of `/multistream/1.0.0`, with which libp2p opens every conversation. */
 export const multistreamHeader = new TextEncoder().encode('\x13/multistream/1.0.0\n');
-/** What pnet sends first: 24 random bytes. */
+/** What pnet sends first. */
 export const nonceBytes = 24;
+/** The end of the nonce of a node that answers a wrong key before it hangs up. The 20 bytes before it are random. */
+export const nonceMark = Uint8Array.of(0x9c, 0x51, 0xe7, 0x01);
+
+export const isMarked = (nonce: Uint8Array): boolean =>
+  nonceMark.every((byte, at) => byte === nonce[nonceBytes - nonceMark.length + at]);
 
 export type Opening = 'header' | 'nonce';
 
