@@ -7,12 +7,12 @@ import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Slots } from '../../base/runtime/slots.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
-import { Deadline, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
+import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
 import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { StepContext, StepOptions } from './calls.ts';
-import { encodeFailure, tooLate } from './failures.ts';
+import { encodeAbort, encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Failures } from './progress.ts';
 import { noteAfterMs } from './slow-steps.ts';
@@ -20,7 +20,7 @@ import { AttemptContext } from './step-context.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export type Tries = {
-  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key']?: StepOptions<never>[Name] | undefined;
+  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
 };
 
 export interface AttemptParts {
@@ -155,7 +155,7 @@ export class Attempts {
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
   async try(job: Job, unwanted: WideAbort): Promise<Tried> {
     const { call, name, earlier } = job;
-    const { retries = 0, backoffMs = 1_000 } = job.options;
+    const { retries = 0, backoffMs = 1_000, signal } = job.options;
     const { tools, agreedNow } = this.#parts;
     const backoff = new Backoff(tools.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
     const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
@@ -164,7 +164,12 @@ export class Attempts {
     if (earlier !== undefined) waitMs += earlier.at - agreedNow();
     let isLimitShown = false;
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
-      if (waitMs > 0) await pause(tools.clock, waitMs, needless.share());
+      try {
+        if (waitMs > 0) await pause(tools.clock, waitMs, firstOf(needless.share(), signal));
+      } catch (error) {
+        if (signal === undefined || needless.aborted) throw error;
+        return { kind: 'failed', value: encodeAbort(signal), tries: Math.max(1, attempt - 1) };
+      }
       const tried = await this.#attempt(job, attempt, unwanted, needless);
       if (tried.isFinal) return tried;
       const { error, value } = tried;
@@ -191,7 +196,7 @@ export class Attempts {
     needless: WideAbort,
   ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
     const { key, name, run } = job;
-    const { timeoutMs } = job.options;
+    const { timeoutMs, signal } = job.options;
     const { tools, id, token, leaseMs, turns } = this.#parts;
     const { clock, telemetry } = tools;
     const leave = await this.#enter(job, needless);
@@ -201,7 +206,13 @@ export class Attempts {
     if (needless.aborted) leave();
     needless.throwIfAborted();
     const late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-    const context = new AttemptContext(key, token, attempt, unwanted, late?.signal);
+    const context = new AttemptContext(
+      key,
+      token,
+      attempt,
+      unwanted,
+      signal ? firstOf(late?.signal, signal) : late?.signal,
+    );
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
     let blocked: QuorateError | undefined;

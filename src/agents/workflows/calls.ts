@@ -73,7 +73,7 @@ export interface Flow {
    * Waits, even for weeks. Once it has begun, time counts even while no node is running the workflow. A time below 0 is
    * 0, so `flow.sleep(dueAt - flow.now)` sleeps until a date.
    */
-  sleep(ms: number): Promise<void>;
+  sleep(ms: number, options?: Pick<WaitOptions, 'signal'>): Promise<void>;
   /** Waits for `run.signal(name, value)`. Rejects with `TIMED_OUT` after `timeoutMs`, if given. */
   event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
   /**
@@ -95,6 +95,11 @@ export interface Flow {
    * if (round === 1_000) return flow.continueAsNew({ cursor });
    */
   continueAsNew(input?: unknown): Promise<never>;
+  /**
+   * Lets the running steps end, and runs the code again from its start, as after a crash. Use it when the code has seen
+   * what the journal does not have, such as live output of a step that then failed. A replay must not call it again.
+   */
+  replay(): Promise<never>;
 }
 
 type Winner<Contender> = Awaited<Contender extends () => infer Returned ? Returned : Contender>;
@@ -116,6 +121,8 @@ export interface ConcurrencyOptions {
 export interface WaitOptions {
   /** Ends the wait when it has lasted this long, and withdraws the question. */
   readonly timeoutMs?: number;
+  /** Ends the wait with an `AbortError`, whose `cause` is the signal's reason. A replay gets the same error. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface StepOptions<T> {
@@ -128,6 +135,8 @@ export interface StepOptions<T> {
   readonly retries?: number;
   /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
   readonly backoffMs?: number;
+  /** Aborts `context.signal`. The step is then not tried again, and fails at once if it waits for its next attempt. */
+  readonly signal?: AbortSignal | undefined;
   /** The value of `context.key`. Default: unique for each step of each run. */
   readonly key?: string;
   /** What the step works on, for people: `run.steps()` and the dashboard show it. */
@@ -151,7 +160,7 @@ export interface StepContext {
   readonly token: number;
   /** Starts at 1, and rises with each failure. An attempt whose process died is repeated under its number. */
   readonly attempt: number;
-  /** Aborts when the attempt times out, the run fails or is cancelled, or this node loses the run. */
+  /** Aborts with the option `signal`, or when the attempt times out, the run fails or is cancelled, or this node loses the run. */
   readonly signal: AbortSignal;
 }
 

@@ -98,6 +98,19 @@ export function stepFailed(id: string, step: string, failure: Thrown): QuorateEr
 export const waitedTooLong = (id: string, name: string, afterMs: number): QuorateError =>
   new QuorateError('TIMED_OUT', `Run '${id}' has waited ${duration(afterMs)} for the ${name}.`, { id, name, afterMs });
 
+/** The code of the error with which Node.js ends its own waits. */
+export const abortCode = 'ABORT_ERR';
+
+export const encodeAbort = ({ reason: cause }: AbortSignal): Uint8Array =>
+  encodeFailure(Object.assign(new Error('The wait was aborted.', { cause }), { name: 'AbortError', code: abortCode }));
+
+export const replaysForever = (id: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' called flow.replay although no step has run since its last replay, so it would never end. Call it only after a step that ran in this process.`,
+    { id },
+  );
+
 export const withdrawn = (id: string, name: string): QuorateError =>
   new QuorateError(
     'INVALID_ARGUMENT',

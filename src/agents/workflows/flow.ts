@@ -4,14 +4,15 @@ import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
+import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { encodeInput, givenName } from '../../protocols/coordination/client/arguments.ts';
+import { encodeInput, givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import { contender, stakeOf } from './contenders.ts';
 import type { Call, Execution } from './execution.ts';
-import { decoded, notApproved, stepFailed } from './failures.ts';
+import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
 import type { Undo } from './jobs.ts';
-import { type Wait, Waits } from './waits.ts';
+import { failOnAbort, type Wait, Waits } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
 const longestMs = 10 * 365 * 24 * 3_600_000;
@@ -33,9 +34,10 @@ const stepArguments = v.object({
   key: v.optional(givenName),
   input: v.optional(v.unknown()),
   undo: v.optional(functionOf()),
+  ...signalArguments.entries,
 });
-const sleepArguments = v.object({ ms: timeFrom(0) });
-const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)) });
+const sleepArguments = v.object({ ms: timeFrom(0), ...signalArguments.entries });
+const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)), ...signalArguments.entries });
 const list = v.custom<readonly unknown[]>(Array.isArray, 'must be an array');
 const mapArguments = v.object({
   items: list,
@@ -61,9 +63,10 @@ const childArguments = v.object({
 /** A child's own history has its input. Its parent repeats only one that is short. */
 const maxShownBytes = 1_024;
 
-export function flowOver(execution: Execution, version: number): Flow {
+export function flowOver(execution: Execution, version: number, replay: () => void): Flow {
   const { id } = execution;
   const waits = new Waits(execution);
+  let hasPerformed = false;
 
   /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
   function handedOut<Method extends (...given: never[]) => Promise<unknown>>(method: Method, isWait = false): Method {
@@ -111,11 +114,14 @@ export function flowOver(execution: Execution, version: number): Flow {
     },
     step: handedOut(async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given?: StepOptions<T>) => {
       checkCall('flow.step', stepArguments, given, { name, run });
-      const { undo, input, timeoutMs, retries, backoffMs, key } = given ?? {};
+      const { undo, input, timeoutMs, retries, backoffMs, key, signal } = given ?? {};
       const options = { timeoutMs, retries, backoffMs, key };
       const shown = input === undefined ? undefined : { input: copyOfInput(input) };
       return (await call(execution, name, {
-        begin: (number) => execution.perform(number, { name, run, options, isChild: false, shown }),
+        begin(number) {
+          hasPerformed = true;
+          execution.perform(number, { name, run, options: { ...options, signal }, isChild: false, shown });
+        },
         undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
       })) as never;
     }),
@@ -129,18 +135,20 @@ export function flowOver(execution: Execution, version: number): Flow {
       execution.assertOutsideOfSteps('race');
       return (await race(waits, contenders)) as never;
     }),
-    sleep: handedOut(async (ms) => {
-      const { ms: whole } = checked(sleepArguments, { ms });
-      await call(execution, 'sleep', { begin: (number) => execution.sleep(number, whole) });
+    sleep: handedOut(async (ms, options) => {
+      // In `times.map(flow.sleep)`, the second argument is an index.
+      const given = typeof options === 'number' ? undefined : options;
+      const { ms: whole, signal } = checkCall('flow.sleep', sleepArguments, given, { ms });
+      await sleep(execution, whole, signal);
     }),
     event: handedOut(async (name, options = {}) => {
-      const { timeoutMs } = checkCall('flow.event', waitArguments, options, { name });
-      return (await waits.begin({ label: `event ${name}`, timeoutMs }).outcome) as never;
+      const { timeoutMs, signal } = checkCall('flow.event', waitArguments, options, { name });
+      return (await waits.begin({ label: `event ${name}`, timeoutMs, signal }).outcome) as never;
     }, true),
     approve: handedOut(async (name, given, options = {}) => {
-      const { timeoutMs } = checkCall('flow.approve', waitArguments, options, { name });
+      const { timeoutMs, signal } = checkCall('flow.approve', waitArguments, options, { name });
       const question = encodeLarge('A question', given);
-      const answer = await waits.begin({ label: `approval ${name}`, question, timeoutMs }).outcome;
+      const answer = await waits.begin({ label: `approval ${name}`, question, timeoutMs, signal }).outcome;
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);
       return approval;
@@ -155,6 +163,12 @@ export function flowOver(execution: Execution, version: number): Flow {
       void execution.close(async () => ({ kind: 'continued', value, unread: await waits.withdrawAll() }));
       return new Promise<never>(() => undefined);
     }),
+    replay: handedOut(async () => {
+      execution.assertOutsideOfSteps('replay');
+      if (!hasPerformed) throw replaysForever(id);
+      replay();
+      return new Promise<never>(() => undefined);
+    }),
   };
 }
 
@@ -167,6 +181,16 @@ function call(execution: Execution, name: string, terms: Pick<Call, 'begin' | 'u
   const { begin, undo, isChild } = terms;
   const errorOf: Call['errorOf'] = (error) => stepFailed(execution.id, name, error);
   execution.register(name, { begin, undo, isChild, resolve, reject, errorOf });
+  return promise;
+}
+
+function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined): Promise<Value> {
+  const { promise, resolve, reject } = Promise.withResolvers<Value>();
+  const begin = (call: number): void => {
+    execution.sleep(call, ms);
+    if (signal !== undefined) failOnAbort(execution, { call, name: 'sleep' }, signal, promise);
+  };
+  execution.register('sleep', { begin, resolve, reject, errorOf: reviveThrown });
   return promise;
 }
 

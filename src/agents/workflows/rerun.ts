@@ -3,7 +3,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { Obstacle } from './failures.ts';
+import { abortCode, type Obstacle } from './failures.ts';
 import type { Entry, Head } from './journal/commands.ts';
 import { isApproval } from './journal/questions.ts';
 
@@ -40,7 +40,7 @@ export class RerunPlan {
     if (call === undefined || name === undefined) return;
     this.#name(call, name);
     if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name))) this.#faults.add(call);
-    else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call);
+    else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call).set(abortCode, call);
     else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
   }
 

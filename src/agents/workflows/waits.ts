@@ -7,10 +7,20 @@
  */
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
+import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { Stake } from './contenders.ts';
 import type { Execution } from './execution.ts';
-import { encodeFailure, tooManyUnread, waitedTooLong, waitsOverlap, withdrawn } from './failures.ts';
+import {
+  abortCode,
+  encodeAbort,
+  encodeFailure,
+  tooManyUnread,
+  waitedTooLong,
+  waitsOverlap,
+  withdrawn,
+} from './failures.ts';
 import { maxUnread } from './journal/commands.ts';
 
 /** A signal, and the index of its entry. */
@@ -24,6 +34,21 @@ export interface WaitTerms {
   readonly label: string;
   readonly question?: Uint8Array;
   readonly timeoutMs: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Fails a call in the journal if `signal` aborts before `ended` settles, so that a replay finds the same. */
+export function failOnAbort(
+  execution: Execution,
+  place: { readonly call: number; readonly name: string },
+  signal: AbortSignal,
+  ended: Promise<unknown>,
+): void {
+  const fail = (): void => void execution.write({ kind: 'failed', ...place, value: encodeAbort(signal) });
+  const over = new AbortController();
+  if (signal.aborted) fail();
+  else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.signal) });
+  ignorePromise(ended.finally(() => over.abort()));
 }
 
 export class Wait implements Stake {
@@ -58,7 +83,8 @@ export class Wait implements Stake {
       begin: (call) => {
         this.#begun = this.#begin(call, terms, unread).then(() => call);
       },
-      errorOf: () => waitedTooLong(execution.id, label, timeoutMs),
+      errorOf: (failure) =>
+        failure.code === abortCode ? reviveThrown(failure) : waitedTooLong(execution.id, label, timeoutMs),
       resolve: (value, index) => {
         this.isOpen = false;
         if (this.withdrawal === undefined) outcome.resolve(value);
@@ -74,7 +100,7 @@ export class Wait implements Stake {
 
   async #begin(call: number, terms: WaitTerms, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
-    const { label: name, question, timeoutMs } = terms;
+    const { label: name, question, timeoutMs, signal } = terms;
     let written: Promise<void> | undefined;
     if (execution.progress.waitingSince(call) === undefined) {
       const left = unread && (await unread);
@@ -90,6 +116,7 @@ export class Wait implements Stake {
           : { kind: 'done', call, name, value: encodeLarge('A signal', left.value) },
       );
     }
+    if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
       const since = execution.progress.waitingSince(call);

@@ -158,6 +158,13 @@ export class WorkflowWorker {
     return handing;
   }
 
+  /** The run gets a new token, so that what its code writes begins again too. */
+  async #replay(execution: Execution): Promise<void> {
+    const owned = this.#owned;
+    await this.#handOver(execution, this.#parts.tools.self);
+    if (!execution.isUpgraded) await this.#leaveSession(owned);
+  }
+
   /** Hands over the runs of a definition that this node no longer has. */
   async #retire(definition: Definition): Promise<void> {
     const [owned, runs] = [this.#owned, this.#runsOf(definition)];
@@ -206,7 +213,11 @@ export class WorkflowWorker {
       turns: this.#turns,
       slowSteps: this.#slowSteps,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
-      code: (self, input) => definition.code(flowOver(self, version), input as never),
+      code: (self, input) =>
+        definition.code(
+          flowOver(self, version, () => void this.#replay(self)),
+          input as never,
+        ),
       childrenOf: (run) => this.#owned?.executions.get(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
       onEnded: () => this.#owned?.forget(execution),
