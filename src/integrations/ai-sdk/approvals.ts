@@ -68,7 +68,7 @@ function ruleOf(
 }
 
 async function askPerson(
-  { flow }: Steps,
+  { flow, signal }: Steps,
   { toolCall: { toolName: tool, input } }: Asked,
   reason: string | undefined,
   timeoutMs: number | undefined,
@@ -76,7 +76,7 @@ async function askPerson(
   const withReason = (note: unknown): { reason?: string } => (typeof note === 'string' ? { reason: note } : {});
   try {
     const question = { tool, input: pack(input), ...withReason(reason) };
-    const { note } = await flow.approve(tool, question, timeoutMs === undefined ? {} : { timeoutMs });
+    const { note } = await flow.approve(tool, question, { signal, ...(timeoutMs !== undefined && { timeoutMs }) });
     return { type: 'approved', ...withReason(note) };
   } catch (error) {
     if (isQuorateError(error, 'NOT_PERMITTED')) return { type: 'denied', ...withReason(error.data['note']) };

@@ -15,8 +15,10 @@ import * as v from 'valibot';
 import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { approvals, type Policy } from './approvals.ts';
+import { withMembers } from './members.ts';
 import { Offer } from './mesh-tools.ts';
-import { modelSteps } from './model-steps.ts';
+import { modelSteps, replayedAbort } from './model-steps.ts';
+import type { Model } from './recording.ts';
 import { Steps } from './steps.ts';
 import { type ToolStepOptions, Turns, toolSteps } from './tool-steps.ts';
 
@@ -51,6 +53,7 @@ function check(options: DurableOptions): void {
 interface Settings {
   readonly model: LanguageModel;
   readonly maxRetries?: number;
+  readonly streamRetries?: number;
   readonly tools?: ToolSet;
   readonly toolApproval?: Policy;
   readonly prepareStep?: PrepareStepFunction<ToolSet>;
@@ -87,16 +90,23 @@ export function durable<Given extends { readonly model: LanguageModel } | { read
     prepareCall === undefined
       ? inSteps(steps, settings, options)
       : { ...settings, prepareCall: async (call) => inSteps(steps, (await prepareCall(call)) ?? call, options) };
-  return (isAgent ? new ToolLoopAgent(made as never) : made) as Given;
+  return (isAgent ? agentLike(given, made) : made) as Given;
+}
+
+/** Keeps the methods and fields of a subclass, whose constructor may take anything. */
+function agentLike(given: object, settings: Settings): object {
+  const agent = new ToolLoopAgent(settings as never);
+  const fields = { ...Object.getOwnPropertyDescriptors(given), ...Object.getOwnPropertyDescriptors(agent) };
+  return Object.setPrototypeOf(Object.defineProperties(agent, fields), Object.getPrototypeOf(given));
 }
 
 /** Looks up a model that is given by its id, as the SDK does. */
-const resolved = (model: LanguageModel): ReturnType<typeof wrapLanguageModel> =>
-  customProvider({ languageModels: { model } }).languageModel('model');
+const resolved = (model: LanguageModel): Model => customProvider({ languageModels: { model } }).languageModel('model');
 
 function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Settings {
-  const { maxRetries, prepareStep, toolApproval: policy } = settings;
-  const middleware = modelSteps(steps, { maxRetries });
+  const { maxRetries, streamRetries, prepareStep, toolApproval: policy } = settings;
+  const middleware = modelSteps(steps, { maxRetries }, streamRetries !== undefined);
+  const wrapped = (model: Model): Model => withMembers(model, wrapLanguageModel({ model, middleware }));
   const model = resolved(settings.model);
   const [turns, executes] = [new Turns(), new WeakSet<object>()];
   const asSteps = (name: string, tool: Tool): Tool => {
@@ -112,16 +122,19 @@ function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Set
   let pinned: Promise<void> | undefined;
   return {
     ...settings,
-    model: wrapLanguageModel({ model, middleware }),
+    model: wrapped(model),
     maxRetries: 0,
     ...(settings.tools && { tools }),
     toolApproval: approvals({ steps, turns, policy, timeoutMs: options.approvalTimeoutMs, inSteps: executes }),
     async prepareStep(step) {
+      steps.wasAborted &&= step.stepNumber > 0;
+      if (steps.wasAborted)
+        throw replayedAbort(new DOMException('The loop was aborted during a tool call.', 'AbortError'));
       pinned ??= pinMeshTools(steps, given, tools, asSteps);
       await pinned;
       const prepared = await prepareStep?.({ ...step, model });
       if (prepared?.model === undefined) return prepared;
-      return { ...prepared, model: wrapLanguageModel({ model: resolved(prepared.model), middleware }) };
+      return { ...prepared, model: wrapped(resolved(prepared.model)) };
     },
     ...(repair && { repairToolCall: (call) => steps.run(`repair ${call.toolCall.toolName}`, () => repair(call)) }),
     experimental_download: downloadSteps(steps, settings.experimental_download ?? downloadUnsupported),

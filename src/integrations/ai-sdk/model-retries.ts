@@ -27,7 +27,12 @@ export function isRetryable(error: unknown): boolean {
   return !(error instanceof Error) && /overloaded/i.test(String(fieldOf(error, 'message')));
 }
 
-export async function withRetries<T>(flow: Flow, maxRetries: number, attempt: () => Promise<T>): Promise<T> {
+export async function withRetries<T>(
+  flow: Flow,
+  maxRetries: number,
+  signal: AbortSignal | undefined,
+  attempt: () => Promise<T>,
+): Promise<T> {
   for (const errors: unknown[] = []; ; ) {
     try {
       return await attempt();
@@ -40,7 +45,7 @@ export async function withRetries<T>(flow: Flow, maxRetries: number, attempt: ()
         throw new RetryError({ message, reason: 'maxRetriesExceeded', errors });
       }
       const backoffMs = Math.min(firstPauseMs * 2 ** (errors.length - 1), longestBackoffMs);
-      await flow.sleep(Math.min(toldPauseMs(error, flow.now) ?? backoffMs, longestPauseMs));
+      await flow.sleep(Math.min(toldPauseMs(error, flow.now) ?? backoffMs, longestPauseMs), { signal });
     }
   }
 }

@@ -3,6 +3,9 @@
  *
  * A page can take back only its current step (`reset-step`). So when the writer begins again, the steps before that one
  * are left out, provided that they say the same as before. If they differ, the page cannot be corrected.
+ *
+ * A tool that has ended does not run again, so no later attempt has the parts that it wrote. They are sent again after
+ * the reset. Which tool wrote a part is unknown, so all are kept, and left out if the new attempt repeats them.
  */
 import type { UIMessageChunk } from 'ai';
 
@@ -11,9 +14,23 @@ interface Step {
   text: string;
   readonly tools: Set<string>;
   chunks: number;
+  /** Whether the model's answer has reached its tool calls. They are held back until that answer is stored. */
+  hasCalls: boolean;
+  readonly written: Written[];
 }
 
-const emptyStep = (): Step => ({ text: '', tools: new Set(), chunks: 0 });
+/** A part that a tool may have written, and how many tool calls precede it in its step. */
+interface Written {
+  readonly chunk: UIMessageChunk;
+  readonly after: number;
+}
+
+const emptyStep = (): Step => ({ text: '', tools: new Set(), chunks: 0, hasCalls: false, written: [] });
+
+const isWritten = (chunk: UIMessageChunk): boolean =>
+  /^(data-|source-|file$)/.test(chunk.type) && !('transient' in chunk && chunk.transient === true);
+
+const endsStep = ({ type }: UIMessageChunk): boolean => ['finish-step', 'start-step', 'finish', 'error'].includes(type);
 
 const isSame = (one: Step, other: Step | undefined): boolean =>
   one.text === other?.text && one.tools.size === other.tools.size && one.tools.isSubsetOf(other.tools);
@@ -23,6 +40,10 @@ export class RetoldAnswer {
   readonly #shown: Step[] = [emptyStep()];
   /** The steps of a new attempt, until it has caught up with the page. */
   #retold: Step[] | undefined;
+  /** The parts that a reset has taken from the page, in order, until they are sent again. */
+  #owed: Written[] = [];
+  /** As JSON: the kept parts that the new attempt has not repeated, and how often the page has each. */
+  #kept = new Map<string, number>();
 
   restart(): void {
     this.#retold = [emptyStep()];
@@ -36,13 +57,34 @@ export class RetoldAnswer {
   /** Returns the chunks to send, or undefined if the new attempt contradicts what the page cannot take back. */
   take(chunk: UIMessageChunk): UIMessageChunk[] | undefined {
     const retold = this.#retold;
-    if (retold === undefined || chunk.type === 'error') return this.#show(chunk);
+    if (retold === undefined || chunk.type === 'error') return this.#goOn(chunk);
     if (this.#shown.length === 1) return this.#takeBeforeSteps(retold, chunk);
     note(retold, chunk);
     if (retold.length < this.#shown.length) return [];
     if (!retold.slice(0, -1).every((step, at) => isSame(step, this.#shown[at]))) return undefined;
     this.#retold = undefined;
+    const { hasCalls, written } = this.#shown.at(-1) as Step;
+    // Parts that an earlier reset has taken show that the calls were reached before.
+    const keeps = hasCalls || this.#kept.size > 0 || this.#owed.length > 0;
+    this.#owed = keeps ? [...written, ...this.#owed] : [];
+    this.#kept = new Map();
+    for (const text of this.#owed.map((one) => JSON.stringify(one.chunk)))
+      this.#kept.set(text, (this.#kept.get(text) ?? 0) + 1);
     return this.#show({ type: 'reset-step' });
+  }
+
+  /** Passes a chunk on, with the kept parts that belong before it. */
+  #goOn(chunk: UIMessageChunk): UIMessageChunk[] {
+    const { tools } = this.#shown.at(-1) as Step;
+    const text = this.#kept.size > 0 && isWritten(chunk) ? JSON.stringify(chunk) : '';
+    const repeats = this.#kept.get(text) ?? 0;
+    if (repeats > 0) this.#kept.set(text, repeats - 1);
+    if (endsStep(chunk)) this.#kept.clear();
+    // A new part may update a kept one, so it must come later.
+    const isAllDue = endsStep(chunk) || (repeats === 0 && isWritten(chunk));
+    const early = isAllDue ? -1 : this.#owed.findIndex(({ after }) => after > tools.size);
+    const due = this.#owed.splice(0, early < 0 ? this.#owed.length : early).map((one) => one.chunk);
+    return [...due, ...(repeats > 0 ? [] : [chunk])].flatMap((one) => this.#show(one));
   }
 
   /** A reset before the first step would also hit the message that this answer continues, so only text causes one. */
@@ -68,5 +110,7 @@ function note(steps: Step[], chunk: UIMessageChunk): void {
     step.chunks += 1;
     if (chunk.type === 'text-delta' || chunk.type === 'reasoning-delta') step.text += chunk.delta;
     if ('toolCallId' in chunk) step.tools.add(chunk.toolCallId);
+    if (chunk.type === 'tool-input-available' && chunk.providerExecuted !== true) step.hasCalls = true;
+    if (isWritten(chunk)) step.written.push({ chunk, after: step.tools.size });
   }
 }

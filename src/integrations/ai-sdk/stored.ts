@@ -11,7 +11,11 @@ function asSdkError(error: Error): Error {
   const { name, message, cause } = error;
   if (!name.startsWith('AI_')) return error;
   const fields = { ...error, name, message, cause };
-  if (name === 'AI_APICallError') return new APICallError({ url: '', requestBodyValues: undefined, ...fields });
-  if (name === 'AI_StreamProviderError') return new StreamProviderError(fields);
-  return Object.assign(new AISDKError(fields), error);
+  if (name === 'AI_APICallError') {
+    return Object.assign(new APICallError({ url: '', requestBodyValues: undefined, ...fields }), error);
+  }
+  return Object.assign(
+    name === 'AI_StreamProviderError' ? new StreamProviderError(fields) : new AISDKError(fields),
+    error,
+  );
 }

@@ -1,12 +1,13 @@
 /** Makes each call of a tool a step. */
 import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
-import { isError } from '../../base/thrown-fields.ts';
+import { fieldOf, isError } from '../../base/thrown-fields.ts';
 import type { StepContext, StepOptions } from '../../index.ts';
+import { withMembers } from './members.ts';
 import { Live, type Steps, signalOf } from './steps.ts';
 import { storable } from './stored.ts';
 
 /** The options of the steps of one tool. */
-export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input'>;
+export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input' | 'signal'>;
 
 type CallOptions = ToolExecutionOptions<unknown>;
 
@@ -56,6 +57,20 @@ export class Turns {
 /** A failed step keeps only errors, and cuts long messages. Such a failure is stored as a result, so a model reads it whole. */
 type Outcome = { readonly output: unknown } | { readonly thrown: unknown; readonly text?: string };
 
+/** Marks an outcome or an error that came after the abort of the whole loop. A tool's own time limit ends only its call. */
+const abortMark = ({ signal }: Steps): object => (signal?.aborted ? { endsLoop: true } : {});
+const endsLoop = (end: unknown): boolean =>
+  [end, fieldOf(end, 'cause')].some((one) => fieldOf(one, 'endsLoop') === true);
+
+/** Returns a signal whose reason has that mark, because the step stores it if it is waiting for a retry. */
+function markedSignal(steps: Steps, given: AbortSignal | undefined): { readonly signal: AbortSignal } & Disposable {
+  const marked = new AbortController();
+  const abort = (): void => marked.abort(Object.assign(storable(given?.reason), abortMark(steps)));
+  if (given?.aborted) abort();
+  else given?.addEventListener('abort', abort);
+  return { signal: marked.signal, [Symbol.dispose]: () => given?.removeEventListener('abort', abort) };
+}
+
 const isIterable = (value: unknown): value is AsyncIterable<unknown> =>
   typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
 
@@ -76,8 +91,9 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
         output = undefined;
         for await (output of outputs) live?.push(output);
       }
-      return { output };
+      return { output, ...abortMark(steps) };
     } catch (thrown) {
+      if (steps.signal?.aborted) throw Object.assign(storable(thrown), abortMark(steps));
       if (step.attempt <= retries || step.signal.aborted) throw thrown;
       if (!isError(thrown)) return { thrown };
       if (String(storable(thrown)) !== String(thrown)) return { thrown, text: String(thrown) };
@@ -88,10 +104,25 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
   async function call(input: unknown, given: CallOptions, live?: Live<unknown>): Promise<unknown> {
     const undoCall = (done: Outcome, step: StepContext): unknown =>
       'output' in done && undo?.(done.output as never, step);
-    const terms = { ...options, input, ...(undo && { undo: undoCall }) } as StepOptions<Outcome>;
-    const outcome = await turns.take(given, () =>
-      steps.run(`tool ${name}`, (step) => attempt(input, given, step, live), terms),
-    );
+    const terms = {
+      ...options,
+      input,
+
+      ...(undo && { undo: undoCall }),
+    } as StepOptions<Outcome>;
+    const outcome = await turns.take(given, async () => {
+      using abort = markedSignal(steps, given.abortSignal);
+      try {
+        return await steps.run(`tool ${name}`, (step) => attempt(input, given, step, live), {
+          ...terms,
+          signal: abort.signal,
+        });
+      } catch (error) {
+        steps.wasAborted ||= endsLoop(error);
+        throw error;
+      }
+    });
+    steps.wasAborted ||= endsLoop(outcome);
     if ('output' in outcome) return outcome.output;
     const { thrown, text } = outcome;
     throw text === undefined ? thrown : Object.defineProperty(thrown, 'toString', { value: () => text });
@@ -106,8 +137,7 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
 
   // The SDK must know whether a tool has preliminary outputs before its step runs, if that runs at all.
   const isGenerator = Object.prototype.toString.call(tool.execute) === '[object AsyncGeneratorFunction]';
-  return {
-    ...tool,
+  return withMembers(tool, {
     execute: isGenerator ? callLive : (input: unknown, given: CallOptions) => call(input, given),
-  } as Tool;
+  });
 }

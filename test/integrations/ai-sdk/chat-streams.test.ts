@@ -1,5 +1,6 @@
 import {
   AbstractChat,
+  createUIMessageStream,
   DefaultChatTransport,
   isStepCount,
   jsonSchema,
@@ -14,7 +15,7 @@ import { describe, expect, it } from 'vitest';
 import { chatStreams, durable } from '../../../src/ai-sdk.ts';
 import type { Flow, Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { calls, partsOf, says } from './scripted.ts';
+import { calls, partsOf, says, scripted } from './scripted.ts';
 
 type Sim = Awaited<ReturnType<typeof simulateMesh>>;
 
@@ -216,6 +217,64 @@ describe('chatStreams', () => {
     const late = new Page(() => chatStreams(sim.nodes[1]).resume('chat/1', { ended: true }), structuredClone(whole));
     await late.resumeStream();
     expect(late.messages).toEqual(whole);
+  });
+
+  it('replaces the text of a stream that broke off', async () => {
+    await using sim = await simulateMesh({ nodes: 1, seed: 8 });
+    const [mesh] = sim.nodes;
+    const answers = [partsOf(says('a b c')).slice(0, -2), partsOf(says('x y z'))];
+    async function* slowly(parts = answers.shift() ?? []) {
+      for (const part of parts) yield await sim.advance(1_000).then(() => part);
+    }
+    const model = new MockLanguageModelV4({ doStream: async () => ({ stream: ReadableStream.from(slowly()) }) });
+    const workflow = mesh.workflows.define('answer', (flow) =>
+      chatStreams(mesh).write(
+        flow,
+        toUIMessageStream({ stream: streamText(durable(flow, { model, prompt: 'Go' })).stream }),
+      ),
+    );
+    const page = new Page(() => chatStreams(mesh).start('chat/1', workflow, undefined));
+    const sent = page.sendMessage({ text: 'Go' });
+    await until(sim, () => page.text === 'a b ');
+    await sent;
+    expect([page.text, page.status]).toEqual(['x y z', 'ready']);
+  });
+
+  it('keeps what a finished tool wrote, and doubles nothing that the tool under way writes again', async () => {
+    await using sim = await simulateMesh({ nodes: 4, seed: 9 });
+    const model = scripted((turn) =>
+      turn === 0 ? [...says('four'), ...calls(['look', {}], ['book', {}])] : says('!'),
+    );
+    const loop = (bookMs: number) => (flow: Flow) =>
+      createUIMessageStream({
+        generateId: () => flow.id,
+        execute({ writer }) {
+          const writing = (ms: number, ...chunks: UIMessageChunk[]) =>
+            tool({
+              inputSchema: jsonSchema({ type: 'object' }),
+              async execute() {
+                await sim.advance(100);
+                for (const chunk of chunks) writer.write(chunk);
+                await sim.advance(ms);
+              },
+            });
+          const tools = {
+            look: writing(0, { type: 'data-sky', data: 'sunny' }, { type: 'source-url', sourceId: '1', url: 'sky' }),
+            book: writing(bookMs, { type: 'data-note', data: 'booking' }, { type: 'data-wait', id: 'w', data: bookMs }),
+          };
+          const { stream } = streamText(durable(flow, { model, tools, prompt: 'Go', stopWhen: isStepCount(5) }));
+          writer.merge(toUIMessageStream({ stream }));
+        },
+      });
+    const { page, sent, writer } = await inRun(sim, loop(60_000), loop(1));
+    await sim.advance(2_000);
+    sim.crash(writer);
+    const other = reloaded(sim.nodes[1]);
+    await Promise.all([sent, other.resumeStream()]);
+    for (const { lastMessage } of [page, other]) {
+      const shown = lastMessage?.parts.map((part) => ('data' in part ? part.data : part.type));
+      expect(shown?.join(' ')).toBe('step-start text tool-look tool-book sunny source-url booking 1 step-start text');
+    }
   });
 
   it('goes on when the writer was only cut off', async () => {

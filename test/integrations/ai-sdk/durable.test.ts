@@ -282,21 +282,6 @@ describe('a stream', () => {
     await run.cancel();
   });
 
-  it('is retried after an error before its output, but not after one within it', async () => {
-    const error = { type: 'error', error: failure(529) } as const;
-    const model = streaming((call) => [...partsOf(says('half an answer')).slice(0, call === 0 ? 1 : 3), error]);
-    const { result, names } = await replayed(async (flow) => {
-      const seen: unknown[] = [];
-      for await (const part of streamText(durable(flow, { ...base, model, onError() {} })).fullStream) {
-        if (part.type === 'text-delta') seen.push(part.text);
-        if (part.type === 'error') seen.push(APICallError.isInstance(part.error));
-      }
-      return seen;
-    });
-    expect(result).toEqual(['half ', true]);
-    expect(names).toEqual(['model', 'sleep', 'model']);
-  });
-
   it('keeps the signatures of reasoning, the calls that the provider runs, and files', async () => {
     const providerMetadata = { anthropic: { signature: 'abc' } };
     const search = { toolCallId: 's', toolName: 'search', dynamic: true };
@@ -315,16 +300,6 @@ describe('a stream', () => {
     const { again } = await replayed((flow) => said(durable(flow, settings)));
     expect(JSON.parse(again as string)).toEqual(JSON.parse(await said(settings)));
     expect(again).toContain('"signature":"abc"');
-  });
-
-  it('that breaks off does so again on a replay', async () => {
-    const model = streaming(async function* () {
-      yield* partsOf(says('half an answer')).slice(0, 3);
-      throw new TypeError('terminated');
-    });
-    const { again } = await replayed(async (flow) => streamText(durable(flow, { ...base, model, onError() {} })).text);
-    expect(String(again)).toContain('terminated');
-    expect(countOf(model)).toBe(1);
   });
 
   it('has the preliminary outputs of a tool', async () => {
