@@ -17,6 +17,8 @@ const maxAwaited = 64;
 /** The streams of a process are interrupted when it has sent no command for this long. */
 export const writerLeaseMs = 30_000;
 export const maxGraceMs = 86_400_000;
+/** From this format on, entries have stamps (`offsets.ts`), and a writer says which entry it follows. */
+export const stampsFormat = 7;
 /** Stands for `Infinity` in a retention. */
 export const unlimited = Number.MAX_SAFE_INTEGER;
 
@@ -36,20 +38,24 @@ const terms = {
 };
 /** A process numbers its writers. */
 const writer = whole(1);
+/** The last entry that the writer has stored. */
+const after = v.optional(whole());
+const stamp = v.optional(whole());
 
 const parts = {
   open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), ...terms }),
-  write: v.strictObject({ name, writer, items }),
+  write: v.strictObject({ name, writer, items, after }),
   close: v.strictObject({
     name,
     writer,
     how: v.picklist(['end', 'fail', 'interrupted']),
     /** An encoded `Thrown`. */
     error: v.optional(v.pipe(storedValue, bytes(maxStreamErrorBytes))),
+    after,
   }),
   append: v.strictObject({ name, items, ...terms }),
   /** Stores a position. `token` is that of the reader's grant. */
-  advance: v.strictObject({ name, id, reader, token: whole(), position: whole() }),
+  advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
 };
 export type Verb = keyof typeof parts;
 export type Part<Of extends Verb> = v.InferOutput<(typeof parts)[Of]>;
@@ -100,18 +106,20 @@ export type StreamQuery = v.InferOutput<typeof streamQueries>;
 /** Why a part was refused. The other parts of its command count all the same. */
 const problem = v.picklist(['stale', 'replaced', 'interrupted', 'deleted', 'is-topic', 'has-writer', 'readers']);
 export type Problem = v.InferOutput<typeof problem>;
-/** `append` is answered with the offset of its last item, and the others with true. */
-export const outcomes = v.array(v.union([v.literal(true), problem, v.tuple([id, whole()])]));
-export type Outcome = v.InferOutput<typeof outcomes>[number];
+/** `append`, and from format 7 on `write`, are answered with the place of their last item. The others get true. */
+export const outcomes = v.array(v.union([v.literal(true), problem, v.tuple([id, whole(), stamp])]));
+export type Outcome = true | Problem | Stored;
+export type Stored = [id: string, last: number, stamp?: number | undefined];
 
 export const deletedStreams = v.object({ deleted: whole(), next: v.optional(v.string()) });
 
 /** An entry that is no item. `abandoned` follows `interrupted` if no writer has come in time. */
 const mark = v.tuple([v.picklist(['restart', 'interrupted', 'end', 'fail', 'abandoned']), v.optional(bytes())]);
 export type Mark = v.InferOutput<typeof mark>;
-/** Entries that were stored together, with the time of that. */
-const batch = v.tuple([whole(), v.array(v.union([bytes(), mark]))]);
-export type Batch = v.InferOutput<typeof batch>;
+/** Entries that were stored together, with the time of that, and whether that time is their stamp. */
+const batch = v.tuple([whole(), v.array(v.union([bytes(), mark])), v.optional(v.literal(true))]);
+export type Batch = [at: number, entries: (Uint8Array | Mark)[], isStamped?: true | undefined];
+export const stampOf = ([at, , isStamped]: Batch): number | undefined => isStamped && at;
 
 const page = v.object({
   id,
@@ -122,13 +130,16 @@ const page = v.object({
   /** The position that the batches follow. */
   after: whole(),
   batches: v.array(batch),
+  /** The stamps of the position that was asked for, and of `removed`. */
+  stamp,
+  removedStamp: stamp,
 });
-export type Page = v.InferOutput<typeof page>;
+export type Page = Omit<v.InferOutput<typeof page>, 'batches'> & { batches: Batch[] };
 export const pages = v.array(v.optional(page));
 
-/** A batch that follows the position `after`. Without a batch, the stream was created or deleted. */
-const update = v.tuple([name, id, whole(), v.optional(batch)]);
-export type Update = v.InferOutput<typeof update>;
+/** A batch that follows the position `after`, which has this stamp. Without one, the stream was created or deleted. */
+const update = v.tuple([name, id, whole(), v.optional(batch), stamp]);
+export type Update = [name: string, id: string, after: number, batch: Batch | undefined, stamp?: number | undefined];
 export const updates = v.array(update);
 
 const shown = v.object({
@@ -145,10 +156,12 @@ const shown = v.object({
   keepMs: v.optional(whole()),
   keepBytes: v.optional(whole()),
   error: v.optional(bytes()),
+  removedStamp: stamp,
+  lastStamp: stamp,
 });
 export type Shown = v.InferOutput<typeof shown>;
 export const foundStream = v.optional(
-  v.object({ ...shown.entries, readers: v.array(v.object({ name: reader, position: whole(), at: whole() })) }),
+  v.object({ ...shown.entries, readers: v.array(v.object({ name: reader, position: whole(), at: whole(), stamp })) }),
 );
 export const streamsPage = v.object({ streams: v.array(shown), next: v.optional(v.string()) });
 

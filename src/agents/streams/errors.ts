@@ -11,7 +11,7 @@ const problems: Readonly<Record<Problem, readonly [ErrorCode, string]>> = {
   replaced: ['GRANT_LOST', 'was opened by another writer. Stop writing.'],
   interrupted: [
     'GRANT_LOST',
-    'was interrupted, because the validators did not hear from this process. Open it again, and write it from its start.',
+    'was interrupted, because the validators did not hear from this process, or were restored from a backup. Open it again, and write it from its start.',
   ],
   deleted: ['GRANT_LOST', 'was deleted. Stop writing.'],
   'is-topic': ['CONFLICT', "is a topic, so it cannot be opened. Use 'append', or another name."],
@@ -59,11 +59,12 @@ export const removed = (stream: string, firstOffset: string | undefined): Quorat
     { stream, reason: 'removed', firstOffset },
   );
 
-export const ahead = (stream: string): QuorateError =>
+/** `ahead`: the stream is shorter than the offset says. `restored`: it has another entry there. */
+export const rolledBack = (stream: string, reason: 'ahead' | 'restored'): QuorateError =>
   new QuorateError(
     'OUT_OF_RANGE',
-    `This offset lies beyond the end of the stream '${stream}': it was altered, or the mesh was restored from a backup. Read without 'after'.`,
-    { stream, reason: 'ahead' },
+    `The stream '${stream}' does not have the entry of this offset: the mesh was restored from an older backup, or the offset was altered. Read after an earlier offset, or without 'after'.`,
+    { stream, reason },
   );
 
 export const silent = (stream: string, afterMs: number): QuorateError =>

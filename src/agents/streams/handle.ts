@@ -105,9 +105,9 @@ export class StreamHandle<T> implements Stream<T> {
     const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
     const found = understood(foundStream, accepted(answer));
     if (found === undefined) return undefined;
-    const readers = found.readers.map(({ name, position, at }) => ({
+    const readers = found.readers.map(({ name, position, stamp, at }) => ({
       name,
-      offset: offsetOf(found.id, position),
+      offset: offsetOf({ id: found.id, position, stamp }),
       lag: found.last - position,
       missed: Math.max(0, found.removed - position),
       at,
@@ -171,8 +171,8 @@ export function statusOf(shown: Shown): StreamStatus {
     items,
     bytes,
     restarts,
-    firstOffset: offsetOf(id, shown.removed),
-    lastOffset: offsetOf(id, shown.last),
+    firstOffset: offsetOf({ id, position: shown.removed, stamp: shown.removedStamp }),
+    lastOffset: offsetOf({ id, position: shown.last, stamp: shown.lastStamp }),
     createdAt,
     changedAt,
     keepMs: limitIn(shown.keepMs),

@@ -35,6 +35,8 @@ export class ItemQueue<Of extends 'write' | 'append'> {
   readonly #parts: QueueParts<Of>;
   #batches: Pending[] = [];
   #bytes = 0;
+  /** For a writer: the last entry that it has stored, if the validators tell. Its next part must follow that. */
+  follows: { readonly after: number } | undefined;
 
   constructor(parts: QueueParts<Of>) {
     this.#parts = parts;
@@ -85,7 +87,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
       },
       take: (): Part<Of> => {
         batch.isClosed = true;
-        return { ...part, items: batch.items } as unknown as Part<Of>;
+        return { ...part, ...this.follows, items: batch.items } as unknown as Part<Of>;
       },
       resolve: (outcome: Outcome): void =>
         typeof outcome === 'string' ? this.#fail(refusal(part.name, outcome)) : this.#onStored(batch, outcome),
@@ -95,6 +97,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
   }
 
   #onStored(batch: Pending, outcome: Outcome): void {
+    if (this.#parts.verb === 'write' && Array.isArray(outcome)) this.follows = { after: outcome[1] };
     this.#batches.shift();
     this.#count(-batch.bytes - batch.items.length * itemBytes);
     batch.resolve(outcome);

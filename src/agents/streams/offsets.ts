@@ -1,15 +1,21 @@
-/** An offset is the id of a stream and a position in it. */
+/** An offset is the id of a stream, a position in it, and the stamp of the entry there. */
 export interface Place {
   readonly id: string;
   readonly position: number;
+  /**
+   * The time at which the entry was stored. A restored mesh uses positions again, but at later times. Entries from before
+   * format 7 have none, so that their offsets stay the same.
+   */
+  readonly stamp?: number | undefined;
 }
 
-export const offsetPattern = /^[\da-z]{1,12}-[\da-z]{1,12}\.\d{1,15}$/;
+export const offsetPattern = /^[\da-z]{1,12}-[\da-z]{1,12}\.\d{1,15}(\.[\da-z]{1,10})?$/;
 
-export const offsetOf = (id: string, position: number): string => `${id}.${position}`;
+export const offsetOf = ({ id, position, stamp }: Place): string =>
+  stamp === undefined ? `${id}.${position}` : `${id}.${position}.${stamp.toString(36)}`;
 
 /** `offset` must match `offsetPattern`. */
 export function placeOf(offset: string): Place {
-  const [id = '', position] = offset.split('.');
-  return { id, position: Number(position) };
+  const [id = '', position, stamp] = offset.split('.');
+  return { id, position: Number(position), stamp: stamp === undefined ? undefined : Number.parseInt(stamp, 36) };
 }

@@ -12,7 +12,8 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import type { Grant } from '../../protocols/coordination/primitives/grants/grants.ts';
 import type { Part } from './commands.ts';
-import { refusal, silent } from './errors.ts';
+import { gone, refusal, silent } from './errors.ts';
+import { type Place, placeOf } from './offsets.ts';
 import { Reading, type ReadingParts } from './reading.ts';
 import type { Sender } from './sender.ts';
 import type { ReadStreamOptions, StreamEntry, StreamInfo } from './streams.ts';
@@ -29,31 +30,36 @@ export interface NamedParts extends ReadingParts {
   info(options: OrderingOptions): Promise<StreamInfo | undefined>;
 }
 
+type Holder = Pick<Part<'advance'>, 'name' | 'reader' | 'token'>;
+
 export class Position {
   readonly #parts: NamedParts;
   readonly #alarm: Alarm;
-  #part: Part<'advance'>;
+  readonly #reader: Holder;
+  #place: Place;
   #storing: Promise<void> | undefined;
   #stored: number | undefined;
 
-  constructor(parts: NamedParts, part: Part<'advance'>) {
+  constructor(parts: NamedParts, reader: Holder, place: Place) {
     this.#parts = parts;
-    this.#part = part;
+    this.#reader = reader;
+    this.#place = place;
     this.#alarm = new Alarm(parts.tools.clock, () => void this.flush());
     parts.positions.add(this);
   }
 
   /** Rejects if the stream can have no more readers. */
   async store(): Promise<void> {
-    const part = this.#part;
+    const { id, position, stamp } = this.#place;
+    const part = { ...this.#reader, id, position, ...(stamp !== undefined && { stamp }) };
     const outcome = await this.#parts.sender.send('advance', part, Buffer.byteLength(part.reader) + part.id.length);
     if (outcome === 'readers') throw refusal(part.name, outcome);
     // If the stream is gone or another loop has taken over, this one will notice.
     this.#stored = part.position;
   }
 
-  move(position: number): void {
-    this.#part = { ...this.#part, position };
+  move(place: Place): void {
+    this.#place = place;
     this.#alarm.setBy(this.#parts.tools.clock.now() + storeMs);
   }
 
@@ -61,9 +67,9 @@ export class Position {
   async flush(): Promise<void> {
     const { tools, positions } = this.#parts;
     while (this.#storing !== undefined) await this.#storing;
-    if (this.#stored === undefined || this.#stored === this.#part.position) return;
+    if (this.#stored === undefined || this.#stored === this.#place.position) return;
     this.#storing = this.store().catch((error: unknown) => {
-      if (isRetryable(error) && positions.has(this)) this.move(this.#part.position);
+      if (isRetryable(error) && positions.has(this)) this.move(this.#place);
       if (!isExpected(error)) tools.onError(error, 'storing the position of a reader');
     });
     await this.#storing;
@@ -96,24 +102,30 @@ export async function* readAs<T>(
   over: AbortSignal,
 ): AsyncGenerator<StreamEntry<T>, void> {
   let { after } = options;
+  /** The stream that an earlier term has read. */
+  let id: string | undefined;
   for (;;) {
     let grant: Grant | undefined;
     try {
       grant = await campaign(parts, reader, options.timeoutMs, over);
       const signal = firstOf(over, grant.signal);
-      const stored = (await parts.info({ signal }))?.readers.find(({ name }) => name === reader);
+      const info = await parts.info({ signal });
+      if (id !== undefined && id !== (info && placeOf(info.lastOffset).id)) throw gone(parts.name);
+      const stored = info?.readers.find(({ name }) => name === reader);
       using reading = new Reading<T>(parts, { ...options, after: after ?? stored?.offset }, signal);
       const place = await reading.begin();
+      if (id !== undefined && id !== place?.id) throw gone(parts.name);
       if (place === undefined) return;
-      await using position = new Position(parts, { name: parts.name, reader, token: grant.token, ...place });
+      id = place.id;
+      await using position = new Position(parts, { name: parts.name, reader, token: grant.token }, place);
       await position.store();
       after = undefined;
       for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) {
         grant.assertHeld();
         yield entry;
-        position.move(reading.position);
+        position.move(reading.place);
       }
-      position.move(reading.position);
+      position.move(reading.place);
       return;
     } catch (error) {
       const isLost = grant?.held === false;

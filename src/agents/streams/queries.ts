@@ -3,24 +3,33 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
 import type { Batch, Depth, Page, Shown, StreamQuery, Want } from './commands.ts';
-import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions } from './store.ts';
+import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
 
 /** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
 const maxPageBytes = 56 * 1024;
 const maxPageRows = 800;
 const maxListed = 100;
 /** Upper bounds for what is encoded around them. */
-const [pageBytes, batchBytes, entryBytes] = [120, 16, 3];
+const [pageBytes, stampsBytes, batchBytes, entryBytes] = [120, 40, 16, 3];
 
 export const isWithin = ({ prefix, depth }: { prefix: string; depth: Depth }, name: string): boolean =>
   depth === 'any' || name.includes('/', prefix.length) === (depth === 'nested');
+
+/** Leaves out a stamp that is undefined, because the answers of format 6 have no such field. */
+const stamped = (field: string, stamp: number | undefined): object | undefined =>
+  stamp === undefined ? undefined : { [field]: stamp };
 
 export function answerTo(query: StreamQuery, rows: RowReader): Value {
   if (query.kind === 'streams.read') return read(rows, query.wants);
   if (query.kind === 'streams.info') {
     const head = rows.get(heads, [query.name]);
     if (head === undefined) return undefined;
-    const readers = rows.range(positions, [head.key]).map(([[, name], [position, , at]]) => ({ name, position, at }));
+    const readers = rows.range(positions, [head.key]).map(([[, name], [position, , at]]) => ({
+      name,
+      position,
+      at,
+      ...stamped('stamp', stampAt(rows, head, position)),
+    }));
     return { ...shown(rows, query.name, head), readers: [...readers] };
   }
   const streams: Shown[] = [];
@@ -48,6 +57,8 @@ function shown(rows: RowReader, name: string, head: Head): Shown {
     keepMs,
     keepBytes,
     error: errorOf(rows, head),
+    ...stamped('removedStamp', head.removedStamp),
+    ...stamped('lastStamp', head.lastStamp),
   };
 }
 
@@ -74,12 +85,14 @@ function read(rows: RowReader, wants: readonly Want[]): (Page | undefined)[] {
     const { key, removed, last } = head;
     const after = positionOf(head, from);
     const found: Batch[] = [];
-    bytes += pageBytes;
-    pages.push({ id: idOf(head), isTopic: head.state === 'topic', removed, last, after, batches: found });
+    const stamp = stampAt(rows, head, typeof from === 'number' ? from : after);
+    const stamps = { ...stamped('stamp', stamp), ...stamped('removedStamp', head.removedStamp) };
+    bytes += pageBytes + (head.lastStamp === undefined ? 0 : stampsBytes);
+    pages.push({ id: idOf(head), isTopic: head.state === 'topic', removed, last, after, batches: found, ...stamps });
     if (after < removed || after >= last) continue;
-    for (const [[, end], [at, all]] of rows.range(batches, [key], { after: [key, after] })) {
+    for (const [[, end], [at, all, isStamped]] of rows.range(batches, [key], { after: [key, after] })) {
       const entries = all.slice(Math.max(0, all.length - (end - after)));
-      found.push([at, entries]);
+      found.push(isStamped ? [at, entries, true] : [at, entries]);
       bytes += entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), batchBytes);
       count += 1;
       if (isFull()) break;

@@ -19,8 +19,8 @@ export interface ReadingParts {
 export class Reading<T> implements Reader {
   readonly cursor: Cursor;
   readonly isLive: boolean;
-  /** The position of the last entry that `next` returned, or passed over. */
-  position = 0;
+  /** That of the last entry that `next` returned, or passed over. */
+  place: Place = { id: '', position: 0 };
   readonly #parts: ReadingParts;
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number | undefined;
@@ -60,21 +60,21 @@ export class Reading<T> implements Reader {
   /** Returns where the loop begins, or undefined if it is not live and the stream does not exist. */
   async begin(): Promise<Place | undefined> {
     const { cursor } = this;
-    const found = await this.#until(() => cursor.found ?? (cursor.hasPage && !this.isLive ? false : undefined));
+    const found = await this.#until(() => cursor.found ?? (cursor.wasMissing && !this.isLive ? false : undefined));
     if (found === false) return undefined;
-    this.position = found.after;
-    return { id: found.id, position: found.after };
+    this.place = { id: found.id, position: found.after, stamp: found.stamp };
+    return this.place;
   }
 
   /** Returns undefined at the end. Call `begin` first. */
   async next(): Promise<StreamEntry<T> | undefined> {
     const { cursor } = this;
     const { id, last } = cursor.found as NonNullable<Cursor['found']>;
-    while (this.isLive || this.position < last) {
+    while (this.isLive || this.place.position < last) {
       this.#signal.throwIfAborted();
-      const { position, at, entry } = cursor.take() ?? (await this.#until<Fetched>(() => cursor.take()));
-      const offset = offsetOf(id, position);
-      this.position = position;
+      const { position, stamp, at, entry } = cursor.take() ?? (await this.#until<Fetched>(() => cursor.take()));
+      this.place = { id, position, stamp };
+      const offset = offsetOf(this.place);
       if (entry instanceof Uint8Array) {
         const value = referenceIn(entry) === undefined ? decodeStored<T>(entry) : await this.#load(entry);
         return { type: 'item', offset, at, value };

@@ -6,7 +6,7 @@
  * - An entry never changes, and entries are removed only from the front.
  * - Only the last writer that opened a stream adds items to it, and only until the next mark.
  * - Every entry is in an event, with its number. So a reader notices a lost event at the next one.
- * - A part that is refused changes nothing.
+ * - A part that is refused changes nothing, except that a writer whose items are missing has its stream interrupted.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
@@ -18,6 +18,7 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { rowsFormat } from '../../protocols/coordination/machine/snapshot.ts';
 import { holderToken } from '../states/holds.ts';
 import {
   maxStreamReaders,
@@ -27,13 +28,14 @@ import {
   type Problem,
   type StreamCommand,
   type StreamQuery,
+  stampsFormat,
   streamCommands,
   streamQueries,
 } from './commands.ts';
 import { answerTo, isWithin } from './queries.ts';
 import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
 import { endLeases, once, onSessionDue } from './sessions.ts';
-import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions } from './store.ts';
+import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
 
 /** The most streams that one `deleteAll` looks at. */
 const maxDeleted = 50;
@@ -60,6 +62,11 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
 
   needOf({ kind }: StreamCommand): Need {
     return needs[kind] ?? 'end';
+  }
+
+  since(request: StreamCommand | StreamQuery): number {
+    const isNew = 'parts' in request && request.parts.some((part) => 'after' in part || 'stamp' in part);
+    return isNew ? stampsFormat : rowsFormat;
   }
 
   apply(command: StreamCommand, context: RowCommandContext): Answer {
@@ -149,11 +156,18 @@ function asWriter(sender: Sender, part: Part<'write' | 'close'>): Outcome {
   if (problem !== undefined) return problem;
   const isLeaving = 'how' in part && part.how === 'interrupted';
   if (!isLeaving && isReplaced(changes.context.rows, name, head.writer?.[3])) return 'stale';
-  if ('items' in part) changes.add(name, head, part.items, node);
+  // The mesh was restored from a backup that lacks some of this writer's items.
+  const hasGap = part.after !== undefined && part.after !== head.last;
+  if (hasGap) changes.mark(name, head, ['interrupted', undefined]);
+  else if ('items' in part) changes.add(name, head, part.items, node);
   else changes.mark(name, head, [part.how, part.error]);
   save(changes.context, name, head);
-  return true;
+  if (hasGap) return 'interrupted';
+  return 'items' in part && head.lastStamp !== undefined ? endOf(head) : true;
 }
+
+const endOf = (head: Head): Outcome =>
+  head.lastStamp === undefined ? [idOf(head), head.last] : [idOf(head), head.last, head.lastStamp];
 
 function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
   const { name } = part;
@@ -164,13 +178,15 @@ function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
   adopt(head, part);
   changes.add(name, head, part.items, node);
   save(changes.context, name, head);
-  return [idOf(head), head.last];
+  return endOf(head);
 }
 
-function advance({ changes, node }: Sender, { name, id, reader, token, position }: Part<'advance'>): Outcome {
+function advance({ changes, node }: Sender, part: Part<'advance'>): Outcome {
+  const { name, id, reader, token, position, stamp } = part;
   const { rows, time } = changes.context;
   const head = rows.get(heads, [name]);
   if (head === undefined || idOf(head) !== id) return 'deleted';
+  if (stamp !== undefined && position >= head.removed && stamp !== stampAt(rows, head, position)) return 'deleted';
   const known = rows.get(positions, [head.key, reader]);
   if (known === undefined) {
     if (head.readers >= maxStreamReaders) return 'readers';

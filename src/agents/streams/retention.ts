@@ -1,7 +1,7 @@
 /** What time does to a stream. Each has at most one deadline, for whatever happens to it next. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
-import { unlimited } from './commands.ts';
+import { stampOf, unlimited } from './commands.ts';
 import { batches, bytesIn, type Changes, errorOf, type Head, heads, itemsIn, payerOf, positions } from './store.ts';
 
 export const streamKeepMs = 86_400_000;
@@ -78,6 +78,8 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
     if (!isTooLarge(head, bytes) && !(state === 'topic' && isOver(batch[0], head, time, isShort))) break;
     rows.delete(batches, key);
     head.removed = key[1];
+    const stamp = stampOf(batch);
+    if (stamp !== undefined) head.removedStamp = stamp;
     head.items -= itemsIn(batch);
     head.bytes -= bytes;
     // That may have freed enough. If not, the deadline comes again at once.

@@ -3,7 +3,16 @@ import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { allStreamsTopic, type Batch, type Mark, type Shown, topicOf, type Update } from './commands.ts';
+import {
+  allStreamsTopic,
+  type Batch,
+  type Mark,
+  type Shown,
+  stampOf,
+  stampsFormat,
+  topicOf,
+  type Update,
+} from './commands.ts';
 
 export interface Head {
   /** A token. The batches are stored under it, so those of a deleted stream can be removed later. */
@@ -26,6 +35,9 @@ export interface Head {
   token: number;
   /** The last writer, which is one of `owner`. */
   writer?: readonly [epoch: number, writer: number, graceMs: number, agentToken: number | undefined];
+  /** The stamps of the entries `removed` and `last`, if they have one. */
+  removedStamp?: number;
+  lastStamp?: number;
   keepMs?: number;
   keepBytes?: number;
   due?: readonly [at: number, kind: RowDeadline['kind']] | undefined;
@@ -42,6 +54,14 @@ export const held = table<[node: NodeId, epoch: number, name: string]>('streams.
 
 /** The time is part of it because tokens begin again in a new mesh, and in a single process at each start. */
 export const idOf = ({ createdAt, key }: Head): string => `${createdAt.toString(36)}-${key.toString(36)}`;
+
+/** Returns the stamp of an entry that is kept, or that was the last to be removed. */
+export function stampAt(rows: RowReader, head: Head, position: number): number | undefined {
+  if (head.lastStamp === undefined || position < head.removed || position > head.last) return undefined;
+  if (position === head.last) return head.lastStamp;
+  if (position === head.removed) return head.removedStamp;
+  return stampOf(rows.first(batches, [head.key], { from: [head.key, position] })?.[1] as Batch);
+}
 
 export const hasEnded = ({ state }: Head): boolean => state === 'ended' || state === 'failed';
 
@@ -95,9 +115,11 @@ export class Changes {
   }
 
   add(name: string, head: Head, entries: Batch[1], node: NodeId): void {
-    const { rows, time } = this.context;
-    const batch: Batch = [time, entries];
+    const { rows, time, format } = this.context;
+    const isStamped = format >= stampsFormat;
+    const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
     this.tell(name, head, batch);
+    if (isStamped) head.lastStamp = time;
     head.last += entries.length;
     head.items += itemsIn(batch);
     head.bytes += bytesIn(batch);
@@ -118,6 +140,7 @@ export class Changes {
 
   tell(name: string, head: Head, batch?: Batch): void {
     const update: Update = [name, idOf(head), head.last, batch];
+    if (head.lastStamp !== undefined) update[4] = head.lastStamp;
     this.#updates.push(update);
     this.context.emit(topicOf(name), [update]);
   }

@@ -152,7 +152,8 @@ export interface Stream<T = unknown> {
   /**
    * Yields what is stored, and then what is written, until the stream ends. It waits for a stream that does not exist
    * yet, and for validators that are down. Throws `HANDLER_FAILED` if the stream failed, `TIMED_OUT` if it was
-   * interrupted and not reopened, `NOT_FOUND` if it was deleted, and `OUT_OF_RANGE` if retention removed unread items.
+   * interrupted and not reopened, `NOT_FOUND` if it was deleted, and `OUT_OF_RANGE` if retention removed unread items
+   * or a restore has lost the entry of the offset.
    *
    * @example
    * for await (const entry of answer.read({ after: lastOffset })) {

@@ -133,7 +133,8 @@ export class Writer<T> implements StreamWriter<T> {
     const { sender, part } = this.#parts;
     try {
       await this.#queue.stored;
-      const outcome = await sender.send('close', { ...part, ...ending }, ending.error?.length);
+      const follows = ending.how === 'end' ? this.#queue.follows : undefined;
+      const outcome = await sender.send('close', { ...part, ...ending, ...follows }, ending.error?.length);
       if (typeof outcome === 'string') throw refusal(part.name, outcome);
       this.#onLeft();
     } catch (error) {

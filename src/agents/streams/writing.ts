@@ -3,7 +3,7 @@ import { stopped } from '../../base/errors.ts';
 import { every } from '../../base/runtime/clock.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { type Part, writerLeaseMs } from './commands.ts';
+import { type Part, type Stored, writerLeaseMs } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
 import { offsetOf } from './offsets.ts';
 import type { Sender } from './sender.ts';
@@ -53,8 +53,8 @@ export class Writing {
     const { promise, items } = queue.push(value);
     this.#topics.set(key, queue);
     const count = items.length;
-    const [id, last] = (await promise) as [string, number];
-    return offsetOf(id, last - items.length + count);
+    const [id, last, stamp] = (await promise) as Stored;
+    return offsetOf({ id, position: last - items.length + count, stamp });
   }
 
   /** Takes no more, and interrupts the open streams. The promises settle when what was taken is stored. */

@@ -50,8 +50,13 @@ export const streams: readonly Operation[] = [
     },
     async *run(mesh, { name, after, from, follow = false }, { signal }) {
       const stream = mesh.streams.get(name);
-      if (!follow && (await stream.info({ signal })) === undefined) throw missing(name);
-      yield* stream.read({ after, from, live: follow, signal });
+      let isEmpty = !follow;
+      for await (const entry of stream.read({ after, from, live: follow, signal })) {
+        isEmpty = false;
+        yield entry;
+      }
+      // Asked afterwards, because the stream may be deleted just before it is read.
+      if (isEmpty && (await stream.info({ signal })) === undefined) throw missing(name);
     },
     resume: { field: 'after', offsetOf: ({ offset }) => offset },
     text: ({ type, offset, value }) => `${paint.dim(offset)} ${type === 'item' ? toJson(value) : `(${type})`}\n`,

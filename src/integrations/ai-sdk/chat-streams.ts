@@ -11,6 +11,7 @@ import {
   NonRetryableError,
   QuorateError,
   type Stream,
+  type StreamEntry,
   type StreamStatus,
 } from '../../index.ts';
 import type { ChatStreams, ChatStreamsOptions } from './chats.ts';
@@ -96,7 +97,7 @@ export function chatStreams(mesh: Mesh, options?: ChatStreamsOptions): ChatStrea
         if (latest === undefined || isLater(one, latest)) latest = one;
       }
       if (latest === undefined || (latest.state === 'ended' && !ended)) return new Response(null, { status: 204 });
-      return responseOf(named(latest.name));
+      return responseOf(named(latest.name), latest.lastOffset);
     },
   };
 }
@@ -142,9 +143,9 @@ async function* textsOf(stream: ReadableStream<UIMessageChunk>, signal?: AbortSi
   if (problem !== undefined) throw new NonRetryableError(`The answer is incomplete: ${problem}`);
 }
 
-function responseOf(answer: Stream<string>): Response {
+function responseOf(answer: Stream<string>, seenAt?: string): Response {
   const left = new AbortController();
-  const chunks = chunksOf(answer, left.signal);
+  const chunks = chunksOf(entriesOf(answer, seenAt, left.signal));
   const stream = new ReadableStream<UIMessageChunk>({
     async pull(controller) {
       const { done, value } = await chunks.next();
@@ -160,11 +161,25 @@ function responseOf(answer: Stream<string>): Response {
   return createUIMessageStreamResponse({ stream, keepAliveMs });
 }
 
+/** Reads an answer from its start. If it was seen at an offset and is gone, this throws, where `read` would wait for it. */
+async function* entriesOf(
+  answer: Stream<string>,
+  seenAt: string | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<StreamEntry<string>, void> {
+  let after = seenAt;
+  for await (const entry of seenAt === undefined ? [] : answer.read({ live: false, signal })) {
+    after = entry.offset;
+    yield entry;
+  }
+  yield* answer.read({ after, signal });
+}
+
 /** Ends with an `error` chunk unless the answer is whole. */
-async function* chunksOf(answer: Stream<string>, signal: AbortSignal): AsyncGenerator<UIMessageChunk, void> {
+async function* chunksOf(entries: AsyncIterable<StreamEntry<string>>): AsyncGenerator<UIMessageChunk, void> {
   const retold = new RetoldAnswer();
   try {
-    for await (const entry of answer.read({ signal })) {
+    for await (const entry of entries) {
       if (entry.type === 'restart') retold.restart();
       if (entry.type !== 'item') continue;
       const chunk: UIMessageChunk = JSON.parse(entry.value);

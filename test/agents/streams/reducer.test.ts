@@ -48,7 +48,7 @@ test('an agent that was replaced writes to none of its streams, even those that 
   const take = { kind: 'states.take', turn: [1, 1], attempt: 1, id: 'chat/ada', of: 'chat', mode: 'create' };
   const [name, agentToken] = ['chat/ada/1', (rig.send(take) as { token: number }).token];
   expect(rig.do('open', { name, ...opening, agentToken })).toBe(true);
-  expect(rig.do('write', { name, writer: 1, items: items(1) })).toBe(true);
+  expect(rig.do('write', { name, writer: 1, items: items(1) })).toContain(1);
   rig.send({ kind: 'states.close', turn: [1, 1] });
   expect(rig.send(take, 'b')).toMatchObject({ token: expect.any(Number) });
   expect([
@@ -84,7 +84,7 @@ test('when space is short, default retentions end early and chosen ones do not, 
   for (const _ of range(10)) rig.do('append', { name: 'default', items: large });
   let kept = 0;
   while (rig.do('append', { name: 'chosen', items: large, keepMs: 1e9 }) !== 'LIMIT_EXCEEDED') kept++;
-  expect(rig.do('write', { name: 's', writer: 1, items: large })).toBe(true);
+  expect(rig.do('write', { name: 's', writer: 1, items: large })).toContain(1);
   expect(rig.do('close', { name: 's', writer: 1, how: 'end' })).toBe(true);
   rig.pass(leastKeepMs - 1);
   expect(rig.info('default')?.items).toBe(10);
@@ -201,4 +201,20 @@ test('streams hold what a plain model holds, events tell all of it, and deleting
     expect([rig.machine.storedBytes, rig.machine.nextDeadline()]).toEqual([0, undefined]);
   });
   fc.assert(property, { numRuns: runs(300) });
+});
+
+test('format 6 has no stamps in its answers and events, and refuses them in commands', () => {
+  const rig = new Rig(undefined, 6);
+  const [id] = rig.do('append', { name: 't', items: items(1) }) as [string];
+  expect(rig.do('append', { name: 't', items: items(2) })).toStrictEqual([id, 2]);
+  const batches = [[rig.time, items(2)]];
+  expect(rig.events.get('streams/of/t')?.at(-1)).toStrictEqual(['t', id, 1, ...batches]);
+  expect(rig.page(['t', 1])).toStrictEqual({ id, isTopic: true, removed: 0, last: 2, after: 1, batches });
+  const position = { name: 't', id, reader: 'r', token: 1, position: 1 };
+  expect(rig.do('advance', position)).toBe(true);
+  expect(Object.keys(rig.info('t') ?? {}).join()).not.toMatch(/stamp/i);
+  expect(rig.do('advance', { ...position, stamp: 1 })).toBe('INVALID_ARGUMENT');
+  rig.do('open', { name: 's', ...opening });
+  expect(rig.do('write', { name: 's', writer: 1, items: items(1) })).toBe(true);
+  expect(rig.do('write', { name: 's', writer: 1, items: items(2), after: 1 })).toBe('INVALID_ARGUMENT');
 });

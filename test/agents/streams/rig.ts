@@ -20,8 +20,11 @@ export class Rig {
   readonly events = new Map<string, Update[]>();
   #seq = 0;
 
-  constructor(quotaBytes?: number) {
-    this.machine = new CoordinationMachine([new StreamsReducer(), new ArchiveReducer()], undefined, { quotaBytes });
+  constructor(quotaBytes?: number, format?: number) {
+    this.machine = new CoordinationMachine([new StreamsReducer(), new ArchiveReducer()], undefined, {
+      quotaBytes,
+      format,
+    });
   }
 
   /** Returns the value of the answer, or the code of the refusal. */
