@@ -1,5 +1,4 @@
 /** Reads the history of a run, with as many of its values as is reasonable to hold in memory. */
-import type * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -9,23 +8,28 @@ import type { OrderingOptions } from '../../protocols/coordination/client/orderi
 import { decoded } from './failures.ts';
 import { type Entry, entriesSchema, isLargeValue, isNote } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import { type Page, type ReadPage, readJournal } from './journal-pages.ts';
 import type { HistoryOptions, WorkflowEvent } from './workflows.ts';
 
 /** The most bytes of values in a history. No run in format 5 has more, so that is never asked for an outline. */
 const maxHistoryBytes = 16 << 20;
 
-type Page = v.InferOutput<typeof entriesSchema>;
-type Read = (query: Sent) => Promise<Page>;
-
-export async function historyOf(
+export function historyOf(
   client: CommandClient,
   id: string,
   sentences: Sentences,
+  given: HistoryOptions,
+): Promise<readonly WorkflowEvent[]> {
+  const options = { signal: given.signal, timeoutMs: given.timeoutMs };
+  return readJournal(client, { id, sentences, options }, (read, details) => eventsIn(client, read, details, given));
+}
+
+async function eventsIn(
+  client: CommandClient,
+  read: ReadPage,
+  details: boolean,
   { first, last, largeValues = true, ...options }: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
-  const details = (await client.isUpgraded(options)) && { details: true };
-  const read: Read = async (query) =>
-    understood(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
   const events: WorkflowEvent[] = [];
   let room = maxHistoryBytes;
   // Format 5 cannot skip entries, but its runs are small.
@@ -52,7 +56,7 @@ export async function historyOf(
 }
 
 /** Returns the index from which the journal has `count` entries that are not notes, or 0 if it has fewer. */
-async function startOfLast(read: Read, count: number): Promise<number> {
+async function startOfLast(read: ReadPage, count: number): Promise<number> {
   for (let last = count; ; last = Math.min(4 * last, Number.MAX_SAFE_INTEGER)) {
     const indexes: number[] = [];
     let page = await read({ kind: 'journal.outline', last });

@@ -4,14 +4,14 @@ import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import type { Sentences } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import { decoded } from './failures.ts';
 import { loadIfKept } from './history.ts';
 import type { Shown } from './jobs.ts';
-import { type Entry, entriesSchema, isLargeValue } from './journal/commands.ts';
-import { accepted } from './journal/refusals.ts';
+import { type Entry, isLargeValue } from './journal/commands.ts';
+import { type Page, type ReadPage, readJournal } from './journal-pages.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 
 type Role = 'question' | 'shown' | 'result' | 'error';
@@ -41,14 +41,21 @@ export async function stepsOf(
   sentences: Sentences,
   given: StepsOptions = {},
 ): Promise<readonly WorkflowStep[]> {
-  const { last, before, largeValues, ...options } = checkCall('steps', stepsArguments, given);
-  // Format 5 has no outlines, but its runs are small.
-  const details = (await client.isUpgraded(options)) && { details: true };
-  const read = async (kind: string, after: number): Promise<v.InferOutput<typeof entriesSchema>> =>
-    understood(entriesSchema, accepted(await client.query({ kind, id, after, ...details }, options), sentences));
+  const wanted = checkCall('steps', stepsArguments, given);
+  const options = { signal: given.signal, timeoutMs: given.timeoutMs };
+  return readJournal(client, { id, sentences, options }, (read, details) => stepsIn(client, read, details, wanted));
+}
+
+async function stepsIn(
+  client: CommandClient,
+  read: ReadPage,
+  details: boolean,
+  { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
+): Promise<readonly WorkflowStep[]> {
   const drafts = new Map<number, Draft>();
   for (let after: number | undefined = 0; after !== undefined; ) {
-    const { entries, next } = await read(details ? 'journal.outline' : 'journal.read', after);
+    // Format 5 has no outlines, but its runs are small.
+    const { entries, next }: Page = await read({ kind: details ? 'journal.outline' : 'journal.read', after });
     for (const [at, entry] of entries.entries()) {
       if ((entry.call ?? -1) + 1 < before) note(drafts, entry, after + at);
     }
@@ -60,7 +67,8 @@ export async function stepsOf(
   const load = async (index: number, { value }: Entry): Promise<Uint8Array | number | undefined> => {
     if (typeof value === 'number') {
       if (value > room) return value;
-      if (page.entries[index - page.from] === undefined) page = { ...(await read('journal.read', index)), from: index };
+      if (page.entries[index - page.from] === undefined)
+        page = { ...(await read({ kind: 'journal.read', after: index })), from: index };
     }
     const stored = typeof value === 'number' ? page.entries[index - page.from]?.value : value;
     if (typeof stored !== 'object') return undefined;

@@ -205,12 +205,13 @@ class MapSource {
   async #check(signal: AbortSignal): Promise<void> {
     if (!this.#isRead) return;
     const { client, map } = this.#target;
-    const doubt = this.#doubt;
+    const [doubt, known] = [this.#doubt, this.#last];
     const latest = understood(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
     // If a gap arrived meanwhile, keep its mark for the next check.
     if (this.#doubt === doubt) this.#doubt = latest;
     const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);
-    if (this.#isRead && heard < Math.min(doubt, latest)) this.#break();
+    // A version below a known one shows that the mesh was restored from a backup.
+    if (this.#isRead && (heard < Math.min(doubt, latest) || latest < known)) this.#break();
   }
 
   async #readMap(): Promise<MapState> {

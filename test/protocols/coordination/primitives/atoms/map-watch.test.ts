@@ -40,6 +40,21 @@ describe('a watch', () => {
     expect(await take(changes, 4)).toEqual(['a=3', 'a=4', '-b', 'b=5']);
   });
 
+  test('follows a map that was restored from a backup', async () => {
+    const { shared, map, watched } = subject();
+    await map.set('a', 1);
+    const backup = shared.machine.snapshot();
+    await map.set('a', 2);
+    await map.set('a', 3);
+    const changes = watched.watch()[Symbol.asyncIterator]();
+    expect(await take(changes, 1)).toEqual(['a=3']);
+    shared.machine.restore(backup);
+    await map.set('b', 4);
+    const next = take(changes, 2);
+    await shared.clock.advance(2_000);
+    expect(await next).toEqual(['a=1 skipped', 'b=4 skipped']);
+  });
+
   test('of one key tells of no other, and a prefix is a prefix', async () => {
     const { map, watched } = subject();
     await map.set('ab', 1);

@@ -1,0 +1,42 @@
+/** Reads a journal in pages, and makes sure that all of them are of one run: its id may go to another meanwhile. */
+import type * as v from 'valibot';
+import { QuorateError } from '../../base/errors.ts';
+import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import { entriesSchema } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
+
+export type Page = v.InferOutput<typeof entriesSchema>;
+export type ReadPage = (query: Sent & { readonly after?: number; readonly last?: number }) => Promise<Page>;
+
+const maxReadings = 3;
+
+/** Returns what `use` makes of the pages. Calls it again if the run was replaced meanwhile, and in the end rejects. */
+export async function readJournal<T>(
+  client: CommandClient,
+  { id, sentences, options }: { id: string; sentences: Sentences; options: OrderingOptions | undefined },
+  use: (read: ReadPage, hasOutlines: boolean) => Promise<T>,
+): Promise<T> {
+  const details = (await client.isUpgraded(options)) && { details: true };
+  const ask: ReadPage = async (query) =>
+    understood(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
+  for (let reading = 0; reading < maxReadings; reading++) {
+    let first: { readonly index: number; readonly at: number | undefined } | undefined;
+    let [pages, isCut] = [0, false];
+    const read: ReadPage = async (query) => {
+      const page = await ask(query);
+      first ??= { index: page.from ?? query.after ?? 0, at: page.entries[0]?.at };
+      pages += 1;
+      isCut ||= page.entries.length === 0;
+      return page;
+    };
+    const result = await use(read, details !== false);
+    if (first === undefined || pages === 1) return result;
+    // The entries of a later run have later times.
+    const again = await ask({ kind: details ? 'journal.outline' : 'journal.read', after: first.index });
+    if (!isCut && again.entries[0]?.at === first.at) return result;
+  }
+  const text = `Run '${id}' began anew each time that its journal was read. Try again, or pause it first.`;
+  throw new QuorateError('CONFLICT', text, { id, reason: 'replaced' });
+}
