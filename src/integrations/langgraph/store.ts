@@ -44,6 +44,7 @@ const namespacesUnder = (labels: readonly string[]): string =>
     .slice(0, labelsInKey)
     .map((label) => `${digest(label).slice(0, 10)}/`)
     .join('')}`;
+const namespaceKey = (namespace: readonly string[]): string => namespacesUnder(namespace) + digest(namespace);
 const itemsOf = (namespace: readonly string[]): string => `item/${digest(namespace)}/`;
 const keyOf = ({ namespace, key }: Pick<Item, 'namespace' | 'key'>): string => itemsOf(namespace) + digest(key);
 
@@ -54,6 +55,17 @@ const itemOf = (namespace: string[], { key, value, createdAt, updatedAt }: ItemR
   createdAt,
   updatedAt,
 });
+
+type Outcome = PromiseSettledResult<unknown>;
+
+const isPut = (operation: Operation | undefined): boolean => operation !== undefined && 'value' in operation;
+
+function check(operation: Operation): void {
+  if ('namespace' in operation) validateNamespace(operation.namespace, { allowReservedRoot: true });
+  if ('value' in operation && operation.value === undefined) {
+    throw invalid(`Cannot put the item '${operation.key}'`, { value: 'must be an object, such as { text }' });
+  }
+}
 
 /**
  * Keeps LangGraph's long-term memory on the validators of a mesh, where every process and thread finds it.
@@ -77,27 +89,52 @@ export class MeshStore extends BaseStore {
     this.#namespaces = mesh.coordination.map(name);
     this.#items = mesh.coordination.map(name);
     this.#index = index;
+    // A graph joins the calls of its nodes into one batch, and fails them all if that rejects. It unwraps a store that
+    // is marked like this, and resolves each call with its result: here a promise, so that each fails alone.
+    const batch = async (operations: Operation[]): Promise<unknown[]> => {
+      // What a subclass adds to `batch` must not be bypassed.
+      if (this.batch !== MeshStore.prototype.batch) return this.batch(operations);
+      const outcomes = await this.#settle(operations);
+      return outcomes.map((one) => (one.status === 'rejected' ? Promise.reject(one.reason) : one.value));
+    };
+    Object.defineProperties(this, { lg_name: { value: 'AsyncBatchedStore' }, store: { value: { batch } } });
   }
 
   /** The reads of a batch come before its writes. Each write is atomic; the batch is not. */
   override async batch<Op extends Operation[]>(operations: Op): Promise<OperationResults<Op>> {
-    const puts = new Map<string, PutOperation>();
-    for (const operation of operations) {
-      if ('namespace' in operation) validateNamespace(operation.namespace, { allowReservedRoot: true });
-      if (!('value' in operation)) continue;
-      if (typeof operation.value !== 'object') {
-        throw invalid(`Cannot put the item '${operation.key}'`, { value: 'must be an object, such as { text }' });
-      }
-      puts.set(keyOf(operation), operation);
+    for (const operation of operations) check(operation);
+    const outcomes = await this.#settle(operations);
+    return outcomes.map((outcome) => {
+      if (outcome.status === 'rejected') throw outcome.reason;
+      return outcome.value;
+    }) as OperationResults<Op>;
+  }
+
+  async #settle(operations: readonly Operation[]): Promise<Outcome[]> {
+    const outcomes: Outcome[] = [];
+    for await (const some of inBatches(operations)) {
+      outcomes.push(...(await Promise.allSettled(some.map((operation) => this.#read(operation)))));
     }
-    const results: unknown[] = [];
-    for await (const some of inBatches(operations))
-      results.push(...(await Promise.all(some.map((at) => this.#read(at)))));
-    for await (const some of inBatches(puts.values())) await this.#write(some);
-    return results as OperationResults<Op>;
+    const puts = [...operations.keys()].filter((at) => outcomes[at]?.status === 'fulfilled' && isPut(operations[at]));
+    const putAt = (at: number): PutOperation => operations[at] as PutOperation;
+    // Of the puts of one item, only the last that succeeds is written.
+    for (let items = [...Map.groupBy(puts, (at) => keyOf(putAt(at))).values()]; items.length > 0; ) {
+      const failed: number[][] = [];
+      for await (const some of inBatches(items)) {
+        const last = some.map((item) => item.pop() as number);
+        for (const [index, outcome] of (await this.#write(last.map(putAt))).entries()) {
+          if (outcome.status === 'fulfilled') continue;
+          outcomes[last[index] as number] = outcome;
+          failed.push(some[index] as number[]);
+        }
+      }
+      items = failed.filter((item) => item.length > 0);
+    }
+    return outcomes;
   }
 
   async #read(operation: Operation): Promise<unknown> {
+    check(operation);
     if ('value' in operation) return null;
     if ('namespacePrefix' in operation) return this.#search(operation);
     if (!('namespace' in operation)) return this.#list(operation);
@@ -105,24 +142,32 @@ export class MeshStore extends BaseStore {
     return found === undefined ? null : itemOf(operation.namespace, found.value);
   }
 
-  async #write(puts: readonly PutOperation[]): Promise<void> {
-    const added = puts.filter(({ value }) => value !== null);
-    const namespaces = new Map(
-      added.map(({ namespace }) => [namespacesUnder(namespace) + digest(namespace), namespace]),
+  async #write(puts: readonly PutOperation[]): Promise<Outcome[]> {
+    const vectors = this.#index && embed(this.#index, puts);
+    const prepared = puts.map((put, at) =>
+      put.value === null
+        ? undefined
+        : Promise.all([vectors?.[at], this.#items.get(keyOf(put)), this.#namespaces.get(namespaceKey(put.namespace))]),
     );
-    const [vectors, present, known] = await Promise.all([
-      this.#index && embed(this.#index, puts),
-      Promise.all(puts.map((put) => (put.value === null ? undefined : this.#items.get(keyOf(put))))),
-      Promise.all([...namespaces.keys()].map((key) => this.#namespaces.get(key))),
-    ]);
-    // Namespaces first, so that no crash leaves an item that a search cannot find.
-    await Promise.all(
-      [...namespaces].map(([key, labels], at) => known[at] ?? this.#namespaces.compareAndSet(key, 0, labels)),
-    );
+    // Items and namespaces are listed in the order of their creation, so each step begins for all puts in their order.
+    await Promise.allSettled(prepared);
+    const created = new Map<string, Promise<unknown>>();
+    const ready = puts.map(async ({ namespace }, at) => {
+      const [embedded = [], present, known] = (await prepared[at]) ?? [];
+      const key = namespaceKey(namespace);
+      // Namespaces first, so that no crash leaves an item that a search cannot find.
+      if (prepared[at] !== undefined && known === undefined) {
+        if (!created.has(key)) created.set(key, this.#namespaces.compareAndSet(key, 0, namespace));
+        await created.get(key);
+      }
+      return { embedded, present };
+    });
+    await Promise.allSettled(ready);
     const now = new Date();
-    await Promise.all(
-      puts.map((put, at) => {
+    return Promise.allSettled(
+      puts.map(async (put, at) => {
         const { key, value } = put;
+        const { embedded, present } = await (ready[at] as (typeof ready)[number]);
         if (value === null) return this.#items.delete(keyOf(put));
         const change = (old: ItemRow | undefined, version: number): ItemRow => ({
           key,
@@ -130,9 +175,9 @@ export class MeshStore extends BaseStore {
           createdAt: old?.createdAt ?? now,
           updatedAt: now,
           firstVersion: old && (old.firstVersion ?? version),
-          vectors: vectors?.[at] ?? [],
+          vectors: embedded,
         });
-        return update(this.#items, keyOf(put), change, present[at]);
+        return update(this.#items, keyOf(put), change, present);
       }),
     );
   }

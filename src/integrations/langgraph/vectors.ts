@@ -2,8 +2,20 @@
 import { type IndexConfig, InMemoryStore, type PutOperation } from '@langchain/langgraph-checkpoint';
 import { QuorateError } from '../../base/errors.ts';
 
-/** Returns the vectors of each item, from one call of the model. */
-export async function embed(index: IndexConfig, puts: readonly PutOperation[]): Promise<Uint8Array[][]> {
+/** Returns the vectors of each item, from one call of the model. If that fails, each item has a call of its own. */
+export function embed(index: IndexConfig, puts: readonly PutOperation[]): Promise<Uint8Array[]>[] {
+  const together = embedTogether(index, puts);
+  return puts.map(async (put, at) => {
+    try {
+      return (await together)[at] as Uint8Array[];
+    } catch (error) {
+      if (puts.length === 1) throw error;
+      return (await embedTogether(index, [put])).flat();
+    }
+  });
+}
+
+async function embedTogether(index: IndexConfig, puts: readonly PutOperation[]): Promise<Uint8Array[][]> {
   const texts = await Promise.all(puts.map((put) => textsOf(index, put)));
   const distinct = [...new Set(texts.flat())];
   const vectors = distinct.length === 0 ? [] : await index.embeddings.embedDocuments(distinct);

@@ -1,4 +1,11 @@
-import { type IndexConfig, InMemoryStore, type Item, type Operation } from '@langchain/langgraph-checkpoint';
+import {
+  AsyncBatchedStore,
+  type BaseStore,
+  type IndexConfig,
+  InMemoryStore,
+  type Item,
+  type Operation,
+} from '@langchain/langgraph-checkpoint';
 import fc from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
@@ -82,6 +89,60 @@ it.each([undefined, ['title', 'parts[*].text']])('ranks by the fields %j as InMe
   expect(results[0]).toEqual(results[1]);
 });
 
+it('answers the calls of nodes side by side as InMemoryStore answers each alone', async () => {
+  const odd = fc.constantFrom<unknown>('cheerful', 7, false, [1], {}, { n: null }, { n: '2' }, { kind: { deep: 1 } });
+  const labels = fc.array(fc.oneof({ weight: 9, arbitrary: label }, fc.constantFrom('', 'a.b', 'langgraph')), {
+    maxLength: 2,
+  });
+  const call = fc.oneof(
+    { weight: 3, arbitrary: fc.tuple(fc.constant('put'), labels, key, fc.oneof(value, odd)) },
+    fc.tuple(fc.constant('get'), labels, key),
+    fc.tuple(
+      fc.constant('search'),
+      labels,
+      fc.record({ filter, limit: fc.nat(5), offset: fc.nat(2) }, { requiredKeys: [] }),
+    ),
+  );
+  const outcome = (store: BaseStore, [method, ...args]: [string, ...unknown[]]) =>
+    (Reflect.apply(store[method as 'get'], store, args) as Promise<unknown>).then(
+      (result) =>
+        JSON.parse(JSON.stringify(result ?? null, (field, part) => (field.endsWith('At') ? undefined : part))),
+      (error) => error.message,
+    );
+  const property = fc.asyncProperty(fc.array(fc.array(call, { maxLength: 5 }), { minLength: 20 }), async (turns) => {
+    const [ours, theirs] = [new AsyncBatchedStore(new MeshStore(mesh, { name: name() })), new InMemoryStore()];
+    ours.start();
+    for (const turn of turns) {
+      const calls = turn.toSorted(([one], [other]) => Number(one === 'put') - Number(other === 'put'));
+      const expected = [];
+      for (const one of calls) expected.push(await outcome(theirs, one));
+      expect(await Promise.all(calls.map((one) => outcome(ours, one)))).toEqual(expected);
+    }
+    await ours.stop();
+  });
+  await fc.assert(property, { seed: 1, numRuns: 10 });
+});
+
+it('fails only the call that is at fault, among those that a graph joins', async () => {
+  const embedDocuments = async (texts: string[]) =>
+    texts.some((one) => one.includes('too long')) ? Promise.reject(new Error('too long')) : texts.map(vectorOf);
+  const index = { dims: 8, embeddings: { ...embeddings, embedDocuments } as IndexConfig['embeddings'] };
+  const store = new MeshStore(mesh, { name: name(), index });
+  const joined = new AsyncBatchedStore(store);
+  joined.start();
+  const outcomes = await Promise.allSettled([
+    joined.put(['a'], 'good', { n: 1 }),
+    joined.put(['a'], 'good', { call: () => {} }),
+    joined.put(['a'], 'missing', undefined as never),
+    joined.put(['a'], 'long', { text: 'too long' }),
+    joined.get([], 'nowhere'),
+    joined.put(['b'], 'fine', { n: 2 }),
+  ]);
+  await joined.stop();
+  expect(outcomes.map(({ status }) => status === 'fulfilled')).toEqual([true, false, false, false, false, true]);
+  expect((await store.search([])).map(({ value }) => value)).toEqual([{ n: 1 }, { n: 2 }]);
+});
+
 it('keeps the time of creation, and one item, when many write at once', async () => {
   const options = { name: name() };
   const store = new MeshStore(mesh, options);
@@ -105,7 +166,7 @@ it('serves the nodes of a graph', async () => {
   expect(await new MeshStore(mesh).listNamespaces()).toEqual([['users', 'ada']]);
 });
 
-it('refuses vectors of the wrong size and values that are no objects, and stores nothing', async () => {
+it('refuses vectors of the wrong size and a missing value, and stores nothing', async () => {
   const store = new MeshStore(mesh, { name: name(), index: { dims: 1536, embeddings } });
   await expect(store.put(['a'], 'k', { n: 1 })).rejects.toThrow(
     'returned 8 numbers for a text, but index.dims is 1536',
