@@ -5,7 +5,7 @@
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
 export { meshTools } from './integrations/langgraph/mesh-tools.ts';
-export type { MeshSaverOptions } from './integrations/langgraph/saver.ts';
+export type { MeshSaverOptions, PruneOptions } from './integrations/langgraph/saver.ts';
 export { MeshSaver } from './integrations/langgraph/saver.ts';
 export type { MeshStoreOptions } from './integrations/langgraph/store.ts';
 export { MeshStore } from './integrations/langgraph/store.ts';

@@ -1,5 +1,4 @@
 /** LangGraph's checkpointer. A checkpoint is one row, written after the values that it names, so it is whole or absent. */
-import { isDeepStrictEqual } from 'node:util';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -7,34 +6,48 @@ import {
   type Checkpoint,
   type CheckpointListOptions,
   type CheckpointMetadata,
-  type CheckpointPendingWrite,
   type CheckpointTuple,
-  compareWritesSortKeys,
   type DeltaChannelHistory,
   getCheckpointId,
-  maxChannelVersion,
+  INTERRUPT,
   type PendingWrite,
   type SerializerProtocol,
-  TASKS,
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
 import { LRUCache } from 'lru-cache';
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
-import type { Mesh, StrongMap } from '../../index.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../index.ts';
 import { checkMesh, update } from '../rows.ts';
+import { Answers, caller, questionsAfter, runIdOf } from './answers.ts';
 import { checkOrder, outwait } from './clocks.ts';
-import { type CheckpointRow, type Saved, type Stored, type TaskRow, type Thread, Threads } from './threads.ts';
+import { checkKeep, hasEarlierWriter, prune } from './prune.ts';
+import { configOf, kindOf, noHistories, Reader } from './reader.ts';
+import { deltaChannelsOf } from './retention.ts';
+import { type CheckpointRow, idsIn, type Saved, type Stored, type TaskRow, type Thread } from './thread.ts';
+import { Threads } from './threads.ts';
+import type { Draft } from './values.ts';
 
 export interface MeshSaverOptions {
   /** The map that holds the threads. Checkpointers with different names share none. Default `langgraph.checkpoints`. */
   readonly name?: string | undefined;
   /** Turns values into bytes. Default: LangGraph's own serializer. */
   readonly serde?: SerializerProtocol | undefined;
+  /** Prunes threads to this many checkpoints while they run, every `keep` steps but at most every 20. Default: never. */
+  readonly keep?: number | undefined;
+}
+
+export interface PruneOptions {
+  /** How many of the newest checkpoints stay. Default: the checkpointer's `keep`, or else 1. */
+  readonly keep?: number | undefined;
 }
 
 type Serialized = readonly [type: string, bytes: Uint8Array];
+type Parent = Pick<CheckpointRow, 'channels' | 'depth'>;
 
+/** Pruning reads the whole thread, and the next checkpoint stores its values whole. */
+const minStepsBetweenPrunings = 20;
 /** Up to this size a channel's value is repeated in each checkpoint: its id would be little shorter. */
 const inlineChannelBytes = 128;
 /** Up to this size a task's write is not compared with earlier values. */
@@ -48,50 +61,67 @@ const inlineWriteBytes = 2048;
  */
 export class MeshSaver extends BaseCheckpointSaver {
   readonly #threads: Threads;
-  readonly #checkpoints: StrongMap<CheckpointRow>;
-  readonly #tasks: StrongMap<TaskRow>;
-  /** The channels of checkpoints that are likely to become parents. */
-  readonly #parents = new LRUCache<string, CheckpointRow['channels']>({ max: 1000 });
+  readonly #answers: Answers;
+  readonly #reader = new Reader(this);
+  readonly #keep: number | undefined;
+  /** The checkpoints that are likely to become parents. */
+  readonly #parents = new LRUCache<string, Parent>({ max: 1000 });
   /** The last write in progress of each task. */
   readonly #writing = new Map<string, Promise<void>>();
+  /** The threads that are being pruned because of `keep`. */
+  readonly #pruning = new Set<string>();
 
   constructor(mesh: Pick<Mesh, 'coordination'>, options?: MeshSaverOptions) {
     super(options?.serde);
     checkMesh('MeshSaver', mesh);
-    refuseUnknown('MeshSaver', options, { name: true, serde: true });
-    const name = options?.name ?? 'langgraph.checkpoints';
-    this.#threads = new Threads(mesh, name);
-    this.#checkpoints = mesh.coordination.map(name);
-    this.#tasks = mesh.coordination.map(name);
+    refuseUnknown('MeshSaver', options, { name: true, serde: true, keep: true });
+    this.#keep = checkKeep('Cannot create a MeshSaver', options?.keep);
+    this.#threads = new Threads(mesh, options?.name ?? 'langgraph.checkpoints');
+    this.#answers = new Answers(this.#threads);
   }
 
   override async getTuple(config: RunnableConfig): Promise<CheckpointTuple | undefined> {
     if (config.configurable?.['thread_id'] === undefined) return undefined;
     const { threadId, namespace, id } = placeOf(config);
+    this.#answers.begin(threadId, config);
     return this.#threads.read(threadId, async (thread) => {
+      // A run that does not find its checkpoint would replace the thread's state by an empty one.
+      const isRun = config.recursionLimit !== undefined;
+      if (isRun && id !== undefined && thread.isPruned(namespace, id)) throw prunedAway(threadId, id);
       const saved = await thread.find(namespace, id);
       if (saved === undefined) return undefined;
       await outwait(saved.row.time);
-      return this.#tuple(thread, saved);
+      return this.#answers.guard(thread, saved, config, await this.#tuple(thread, saved));
     });
   }
 
-  /** Yields the checkpoints of each thread and namespace, newest first, and reads them as you iterate. */
-  override async *list(config: RunnableConfig, options: CheckpointListOptions = {}): AsyncGenerator<CheckpointTuple> {
+  /** Yields the checkpoints of each thread, newest first across its namespaces, and decodes them as you iterate. */
+  override async *list(config: RunnableConfig, options?: CheckpointListOptions): AsyncGenerator<CheckpointTuple> {
     const namespace: string | undefined = config.configurable?.['checkpoint_ns'];
     const only = getCheckpointId(config) || undefined;
-    const before = (options.before && getCheckpointId(options.before)) || undefined;
-    let left = options.limit ?? Number.POSITIVE_INFINITY;
+    const before = (options?.before && getCheckpointId(options.before)) || undefined;
+    let left = options?.limit ?? Number.POSITIVE_INFINITY;
     if (left <= 0) return;
+    // A replay asks what a subgraph remembered at that time, and would take no answer for an empty memory.
+    const replayed = config.configurable?.['__pregel_replay_state'] ? before : undefined;
     for await (const thread of this.#threadsOf(config)) {
-      for await (const saved of thread.read(namespace, only ?? before)) {
-        const { id } = saved.row;
-        if (only !== undefined && id !== only && namespace !== undefined) break;
-        if ((only !== undefined && id !== only) || (before !== undefined && id >= before)) continue;
-        if (!(await this.#matches(thread, saved.row, options.filter))) continue;
-        const tuple = await this.#threads.whileAlive(thread, () => this.#tuple(thread, saved));
-        if (tuple === undefined) break;
-        yield tuple.value;
+      if (replayed !== undefined && thread.isPruned(namespace ?? '', replayed)) throw prunedAway(thread.id, replayed);
+      for await (const saved of namespace === undefined
+        ? await thread.readAll()
+        : thread.read(namespace, only ?? before)) {
+        const { row } = saved;
+        if (only !== undefined && row.id < only) break;
+        if ((only !== undefined && row.id !== only) || (before !== undefined && row.id >= before)) continue;
+        if (thread.isPruned(row.namespace, row.id) || !(await this.#reader.matches(thread, row, options?.filter)))
+          continue;
+        const tuple = await this.#threads.read(thread.id, async (now) => {
+          if (now.life !== thread.life) return undefined;
+          const present =
+            now.fence.generation === thread.fence.generation ? saved : await now.find(row.namespace, row.id);
+          return present && this.#tuple(now, present);
+        });
+        if (tuple === undefined) continue;
+        yield tuple;
         if (--left <= 0) return;
       }
     }
@@ -106,33 +136,53 @@ export class MeshSaver extends BaseCheckpointSaver {
     const { threadId, namespace, id: parent } = placeOf(config);
     const { id, ts: time, channel_values: values, channel_versions: versions } = checkpoint;
     checkOrder(parent, id);
-    // A first checkpoint has only its new channels, unless it is the copy of another.
+    // Of the channels that have versions, a first checkpoint has only the new ones, unless it is the copy of another.
+    const hasAll = parent !== undefined || metadata.source === 'fork';
     const names = Object.keys(values).filter(
-      (name) => parent !== undefined || metadata.source === 'fork' || Object.hasOwn(newVersions, name),
+      (name) => hasAll || Object.hasOwn(newVersions, name) || !Object.hasOwn(versions, name),
     );
     // LangGraph continues a run, and drops the input, if it is invoked with the `run_id` of the newest checkpoint.
-    const runId = config.metadata?.['run_id'];
+    const runId = runIdOf(config);
+    const answered = this.#writing.get(laneOf(threadId));
     // Before the first wait, because the graph runs on and may change these objects.
     const [bare, about, changed] = await Promise.all([
       this.#dump({ ...checkpoint, channel_values: {} }),
       this.#dump(runId === undefined ? metadata : { ...metadata, run_id: runId }),
       Promise.all(names.map((name) => (Object.hasOwn(newVersions, name) ? this.#dump(values[name]) : undefined))),
     ]);
-    await this.#threads.write(threadId, async (thread) => {
-      const key = thread.key(namespace, id);
-      const inherited = parent === undefined ? [] : await this.#channelsAt(thread.key(namespace, parent));
+    await Promise.allSettled([answered]);
+    await this.#answers.receipt(threadId, config);
+    const needsHistory = parent !== undefined && deltaChannelsOf(metadata).length > 0;
+    const depth = await this.#threads.write(threadId, async (thread) => {
+      if (parent !== undefined && thread.isPruned(namespace, parent)) {
+        const isCopy = metadata.source === 'fork' && (await thread.hasChild(namespace, parent, names));
+        if (!isCopy) throw prunedAway(threadId, parent);
+      }
+      const inherited =
+        parent === undefined ? { channels: [], depth: 0 } : await this.#parentAt(thread, namespace, parent);
+      const drafts: Draft[] = [];
       const channels = await Promise.all(
         names.map(async (name, index) => {
-          const [, version, old] = inherited.find(([other]) => other === name) ?? [];
-          if (!changed[index] && old && version === versions[name]) return [name, version, old] as const;
+          const [, version, old] = inherited?.channels.find(([other]) => other === name) ?? [];
+          const isUsable = old !== undefined && idsIn([old]).every((value) => thread.values.isCurrent(value));
+          if (!changed[index] && isUsable && version === versions[name]) return [name, version, old] as const;
           const value = changed[index] ?? (await this.#dump(values[name]));
-          const stored = await store(thread, kindOf(namespace, name), value, inlineChannelBytes, old);
+          const stored = await draft(thread, drafts, kindOf(namespace, name), value, inlineChannelBytes, old);
           return [name, versions[name], stored] as const;
         }),
       );
-      await this.#checkpoints.set(key, { id, namespace, parent, time, checkpoint: bare, metadata: about, channels });
-      this.#parents.set(key, channels);
+      const key = thread.key(namespace, id);
+      const depth = (inherited?.depth ?? -1) + 1;
+      const row = { id, namespace, parent, time, depth, checkpoint: bare, metadata: about, channels };
+      const needs = {
+        values: idsIn(channels.map(([, , stored]) => stored)),
+        parent: needsHistory ? thread.key(namespace, parent) : undefined,
+      };
+      await thread.commit(drafts, needs, () => thread.rows<CheckpointRow>().set(key, row));
+      this.#parents.set(key, { channels, depth });
+      return depth;
     });
+    await this.#pruneIfDue(threadId, depth);
     return configOf(threadId, namespace, id);
   }
 
@@ -140,20 +190,36 @@ export class MeshSaver extends BaseCheckpointSaver {
   override async putWrites(config: RunnableConfig, writes: PendingWrite[], task: string, path = ''): Promise<void> {
     const { threadId, namespace, id } = placeOf(config);
     if (id === undefined) throw invalid('Cannot store writes', { 'configurable.checkpoint_id': 'must be given' });
-    const lane = JSON.stringify([threadId, namespace, id, task]);
+    if (task === caller && this.#answers.isRepeat(config)) return;
+    const lane = task === caller ? laneOf(threadId) : laneOf(threadId, namespace, id, task);
     const dumped = Promise.all(writes.map(async ([channel, value]) => [channel, await this.#dump(value)] as const));
-    // LangGraph does not wait between the calls for one task, and their order matters.
-    const written = Promise.allSettled([this.#writing.get(lane), dumped]).then(async () => {
+    // LangGraph does not wait between the calls for one task, nor for the caller's answer, and their order matters.
+    const earlier = [this.#writing.get(lane), this.#writing.get(laneOf(threadId))];
+    // A question shows that the answer before it was used, so the result of that is stored first.
+    if (writes.some(([channel]) => channel === INTERRUPT)) {
+      const siblings = laneOf(threadId, namespace, id).slice(0, -1);
+      for (const [other, write] of this.#writing) if (other.startsWith(siblings)) earlier.push(write);
+    }
+    const written = Promise.allSettled([...earlier, dumped]).then(async () => {
       const values = await dumped;
+      await this.#answers.receipt(threadId, config);
       await this.#threads.write(threadId, async (thread) => {
+        const drafts: Draft[] = [];
         const added = await Promise.all(
           values.map(async ([channel, value], at) => {
-            const stored = await store(thread, `write ${channel}`, value, inlineWriteBytes);
+            const stored = await draft(thread, drafts, `write ${channel}`, value, inlineWriteBytes);
             const index = Object.hasOwn(WRITES_IDX_MAP, channel) ? (WRITES_IDX_MAP[channel] as number) : at;
             return [index, channel, stored, path] as const;
           }),
         );
-        await update(this.#tasks, thread.key(namespace, id, task), (row) => ({ task, writes: merged(row, added) }));
+        const change = (row: TaskRow | undefined, version: number): TaskRow => {
+          const all = merged(row, added);
+          return { task, writes: all, time: Date.now(), ...questionsAfter(row, version, all, writes) };
+        };
+        const needs = { values: idsIn(added.map(([, , stored]) => stored)), parent: undefined };
+        await thread.commit(drafts, needs, () =>
+          update(thread.rows<TaskRow>(), thread.key(namespace, id, task), change),
+        );
       });
     });
     this.#writing.set(lane, written);
@@ -170,8 +236,8 @@ export class MeshSaver extends BaseCheckpointSaver {
   }
 
   /**
-   * Deletes the threads whose newest checkpoint is older than `idleMs`, and resolves with their number. Also finishes
-   * deletions that a crash cut short.
+   * Deletes the threads in which nothing was written for `idleMs`, nor in their subgraphs, and resolves with their
+   * number. Also finishes deletions that a crash cut short.
    */
   async deleteIdleThreads(idleMs: number): Promise<number> {
     if (typeof idleMs !== 'number' || !(idleMs >= 0)) {
@@ -179,9 +245,11 @@ export class MeshSaver extends BaseCheckpointSaver {
     }
     let count = 0;
     for await (const thread of this.#threads.all()) {
-      const newest = await thread.find('');
-      const isIdle = Date.now() - (newest ? Date.parse(newest.row.time) : thread.createdAt) >= idleMs;
-      if (!isIdle) continue;
+      const since = Date.now() - idleMs;
+      const isRecent = ({ row, tasks }: Saved): boolean =>
+        Date.parse(row.time) > since || tasks.some(({ time = 0 }) => time > since);
+      const root = await thread.find('');
+      if ((root ? isRecent(root) : thread.createdAt > since) || (await thread.hasNewest(isRecent))) continue;
       await this.#threads.delete(thread.id);
       count++;
     }
@@ -189,30 +257,57 @@ export class MeshSaver extends BaseCheckpointSaver {
     return count;
   }
 
-  /** Reads the ancestors in pages, where the inherited method would fetch and decode each of them whole. */
+  /**
+   * Removes all but the newest checkpoints of these threads and their subgraphs, and resolves with how many it removed.
+   * Graphs may be running on them.
+   *
+   * @example
+   * await saver.prune(['chat-1'], { keep: 10 });
+   */
+  async prune(threadIds: readonly string[], options?: PruneOptions): Promise<number> {
+    if (!Array.isArray(threadIds)) throw invalid('Cannot prune', { threadIds: "must be a list, such as ['chat-1']" });
+    const keep = this.#keepIn(options);
+    let count = 0;
+    for (const id of threadIds.map(threadIdOf)) count += await prune(this.#threads, this.#reader, id, keep);
+    return count;
+  }
+
+  /** Does what `prune` does, for every thread. */
+  async pruneAll(options?: PruneOptions): Promise<number> {
+    const keep = this.#keepIn(options);
+    let count = 0;
+    for await (const { id } of this.#threads.all()) count += await prune(this.#threads, this.#reader, id, keep);
+    return count;
+  }
+
   override async getDeltaChannelHistory(options: {
     config: RunnableConfig;
     channels: string[];
   }): Promise<Record<string, DeltaChannelHistory>> {
     const { threadId, namespace, id } = placeOf(options.config);
-    const empty = () => new Map(options.channels.map((name): [string, DeltaChannelHistory] => [name, { writes: [] }]));
     const found = await this.#threads.read(threadId, async (thread) => {
-      const histories = empty();
-      const open = new Map(histories);
-      for await (const { row, tasks } of ancestors(thread, namespace, id)) {
-        const writes = await this.#writes(thread, tasks, (channel) => open.has(channel));
-        for (const write of writes.reverse()) open.get(write[1])?.writes.push(write);
-        for (const [name, , value] of row.channels) {
-          const history = open.get(name);
-          if (history !== undefined) history.seed = await this.#load(thread, kindOf(namespace, name), value);
-          open.delete(name);
-        }
-        if (open.size === 0) break;
-      }
-      for (const { writes } of histories.values()) writes.reverse();
-      return histories;
+      if (id !== undefined && thread.isPruned(namespace, id)) throw prunedAway(threadId, id);
+      return this.#reader.histories(thread, await thread.find(namespace, id), options.channels);
     });
-    return Object.fromEntries(found ?? empty());
+    return found ?? noHistories(options.channels);
+  }
+
+  #keepIn(options: PruneOptions | undefined): number {
+    refuseUnknown('prune', options, { keep: true });
+    return checkKeep('Cannot prune', options?.keep) ?? this.#keep ?? 1;
+  }
+
+  async #pruneIfDue(threadId: string, depth: number): Promise<void> {
+    const keep = this.#keep;
+    if (keep === undefined || depth % Math.max(keep, minStepsBetweenPrunings) !== 0 || this.#pruning.has(threadId))
+      return;
+    this.#pruning.add(threadId);
+    try {
+      if (await this.#threads.read(threadId, hasEarlierWriter)) return;
+      await prune(this.#threads, this.#reader, threadId, keep);
+    } finally {
+      this.#pruning.delete(threadId);
+    }
   }
 
   async *#threadsOf(config: RunnableConfig): AsyncGenerator<Thread, void> {
@@ -222,71 +317,36 @@ export class MeshSaver extends BaseCheckpointSaver {
     if (thread !== undefined) yield thread;
   }
 
-  async #matches(thread: Thread, row: CheckpointRow, filter: object = {}): Promise<boolean> {
-    const wanted = Object.entries(filter);
-    if (wanted.length === 0) return true;
-    const metadata = await this.#load<Record<string, unknown>>(thread, '', row.metadata);
-    return wanted.every(([key, value]) => isDeepStrictEqual(metadata[key], value));
+  async #parentAt(thread: Thread, namespace: string, id: string): Promise<Parent | undefined> {
+    const key = thread.key(namespace, id);
+    return this.#parents.get(key) ?? (await thread.rows<CheckpointRow>().get(key))?.value;
   }
 
-  async #channelsAt(key: string): Promise<CheckpointRow['channels']> {
-    return this.#parents.get(key) ?? (await this.#checkpoints.get(key))?.value.channels ?? [];
-  }
-
-  async #tuple(thread: Thread, { row, tasks }: Saved): Promise<CheckpointTuple> {
-    const { id, namespace, parent, channels } = row;
-    const [checkpoint, metadata, pendingWrites, values] = await Promise.all([
-      this.#load<Checkpoint>(thread, '', row.checkpoint),
-      this.#load<CheckpointMetadata>(thread, '', row.metadata),
-      this.#writes(thread, tasks, () => true),
-      Promise.all(channels.map(async ([name, , at]) => [name, await this.#load(thread, kindOf(namespace, name), at)])),
-    ]);
-    checkpoint.channel_values = Object.fromEntries(values);
-    if (checkpoint.v < 4 && parent !== undefined) {
-      // Before format 4, sends were kept only as writes of the parent.
-      const earlier = (await thread.find(namespace, parent))?.tasks ?? [];
-      const sends = await this.#writes(thread, earlier, (channel) => channel === TASKS);
-      const versions = Object.values(checkpoint.channel_versions);
-      checkpoint.channel_values[TASKS] = sends.map(([, , send]) => send);
-      checkpoint.channel_versions[TASKS] = versions.length > 0 ? maxChannelVersion(...versions) : 1;
-    }
-    this.#parents.set(thread.key(namespace, id), channels);
-    const tuple = { config: configOf(thread.id, namespace, id), checkpoint, metadata, pendingWrites };
-    return parent === undefined ? tuple : { ...tuple, parentConfig: configOf(thread.id, namespace, parent) };
-  }
-
-  /** In the order in which the graph applied them. */
-  #writes(thread: Thread, tasks: TaskRow[], isWanted: (channel: string) => boolean): Promise<CheckpointPendingWrite[]> {
-    const sorted = tasks
-      .flatMap(({ task, writes }) =>
-        writes.map(([index, channel, value, path]) => ({ order: [path, task, index] as const, channel, value })),
-      )
-      .filter(({ channel }) => isWanted(channel))
-      .sort((one, other) => compareWritesSortKeys(one.order, other.order));
-    return Promise.all(
-      sorted.map(async ({ order: [, task], channel, value }): Promise<CheckpointPendingWrite> => {
-        return [task, channel, await this.#load(thread, `write ${channel}`, value)];
-      }),
-    );
+  #tuple(thread: Thread, saved: Saved): Promise<CheckpointTuple> {
+    this.#parents.set(thread.key(saved.row.namespace, saved.row.id), saved.row);
+    return this.#reader.tuple(thread, saved);
   }
 
   async #dump(value: unknown): Promise<Serialized> {
     const [type, bytes] = await this.serde.dumpsTyped(value);
     return [type, bytes === value ? new Uint8Array(bytes) : bytes];
   }
-
-  async #load<T>(thread: Thread, kind: string, [type, content]: Stored): Promise<T> {
-    return this.serde.loadsTyped(
-      type,
-      typeof content === 'string' ? await thread.values.load(kind, content) : content.slice(),
-    );
-  }
 }
 
-async function store(thread: Thread, kind: string, value: Serialized, inline: number, old?: Stored): Promise<Stored> {
+/** Returns what stands for a value in its row. If it needs a row of its own, adds that to `drafts`. */
+async function draft(
+  thread: Thread,
+  drafts: Draft[],
+  kind: string,
+  value: Serialized,
+  inline: number,
+  old?: Stored,
+): Promise<Stored> {
   const [type, bytes] = value;
   if (bytes.length <= inline) return value;
-  return [type, await thread.values.save(kind, bytes, typeof old?.[1] === 'string' ? old[1] : undefined)];
+  const made = await thread.values.draft(kind, bytes, typeof old?.[1] === 'string' ? old[1] : undefined);
+  drafts.push(made);
+  return [type, made.id];
 }
 
 function merged(row: TaskRow | undefined, added: TaskRow['writes']): TaskRow['writes'] {
@@ -295,28 +355,13 @@ function merged(row: TaskRow | undefined, added: TaskRow['writes']): TaskRow['wr
   return [...byIndex.values()];
 }
 
-/** Yields the parent of a checkpoint, then its parent, and so on. */
-async function* ancestors(thread: Thread, namespace: string, id: string | undefined): AsyncGenerator<Saved, void> {
-  let wanted = (await thread.find(namespace, id))?.row.parent;
-  const seen = new Set<string>();
-  // A parent has a smaller id, unless the ids are not LangGraph's. The read then begins again from there.
-  while (wanted !== undefined && !seen.has(wanted)) {
-    seen.add(wanted);
-    for await (const saved of thread.read(namespace, wanted)) {
-      if (wanted === undefined || saved.row.id < wanted) break;
-      if (saved.row.id !== wanted) continue;
-      yield saved;
-      wanted = saved.row.parent;
-    }
-  }
-}
+const laneOf = (...place: string[]): string => JSON.stringify(place);
 
-/** Each call of a subgraph has a new namespace, but values like those of the call before. */
-const kindOf = (namespace: string, channel: string): string => `${namespace === '' ? 'root' : 'subgraph'} ${channel}`;
-
-const configOf = (thread_id: string, checkpoint_ns: string, checkpoint_id: string): RunnableConfig => ({
-  configurable: { thread_id, checkpoint_ns, checkpoint_id },
-});
+const prunedAway = (threadId: string, id: string): QuorateError =>
+  new QuorateError(
+    'NOT_FOUND',
+    `The state of the thread '${threadId}' at the checkpoint ${id} was pruned. Continue from a later one, or keep more checkpoints.`,
+  );
 
 function placeOf(config: RunnableConfig): { threadId: string; namespace: string; id: string | undefined } {
   return {

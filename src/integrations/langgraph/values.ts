@@ -4,6 +4,9 @@
  * Values that build on each other form a chain, whose keys sort from the newest to the oldest, so one ranged read
  * fetches a value. A new chain begins when that read would cost several times the value's size. So both the bytes
  * stored and the bytes read are in proportion to the content. Rows name their base, so forks need no care.
+ *
+ * A chain belongs to one generation of its thread. Only values of the present generation are built on or named anew,
+ * so pruning can remove the unused ones of earlier generations (prune.ts).
  */
 import { randomBytes } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
@@ -17,6 +20,13 @@ export interface ValueRow {
   readonly pieces: readonly Piece[];
 }
 
+/** A value that has an id. It has a row, unless an earlier value is the same. */
+export interface Draft {
+  readonly id: string;
+  readonly row: ValueRow | undefined;
+  readonly store: () => Promise<void>;
+}
+
 /** What a row costs a reader beside its pieces. */
 const rowBytes = 128;
 const maxReadFactor = 4;
@@ -27,6 +37,8 @@ const costLimit = 36 ** 7 - 1;
 /** A value's id is `chain/place/random`. The place falls as the cost of reading the value rises. */
 const idOf = (chain: string, cost: number): string => `${chain}/${(costLimit - cost).toString(36)}/${random()}`;
 const chainOf = (id: string): string => id.slice(0, id.indexOf('/'));
+/** A chain is `generation.random`, or only the latter until the thread is pruned. */
+const generationOf = (id: string): number => (id.includes('.') ? Number.parseInt(id, 10) : 0);
 const costOf = (id: string): number => costLimit - Number.parseInt(id.split('/')[1] as string, 36);
 const random = (): string => randomBytes(9).toString('base64url');
 
@@ -47,30 +59,57 @@ export class Values {
   readonly #map: StrongMap<ValueRow>;
   readonly #prefix: string;
   readonly #cache: ValueCache;
+  readonly #generation: number;
   /** The latest value of each kind. A subgraph's input, for example, is much like the messages of its parent. */
   readonly #recent = new LRUCache<string, string>({ max: maxRecent });
 
-  constructor(map: StrongMap<ValueRow>, prefix: string, cache: ValueCache) {
+  constructor(map: StrongMap<ValueRow>, prefix: string, cache: ValueCache, generation: number) {
     this.#map = map;
     this.#prefix = prefix;
     this.#cache = cache;
+    this.#generation = generation;
   }
 
-  /** Stores the bytes, and returns their id. `previous` is the value that they replace. */
-  async save(kind: string, bytes: Uint8Array, previous?: string): Promise<string> {
+  isCurrent(id: string): boolean {
+    return generationOf(id) === this.#generation;
+  }
+
+  /** Gives the bytes an id. `previous` is the value that they replace. */
+  async draft(kind: string, bytes: Uint8Array, previous?: string): Promise<Draft> {
     const row = await this.#smallestRow(bytes, [previous, this.#recent.peek(kind), ...this.#recent.values()]);
     const { base, pieces } = row;
-    const isSame = base !== undefined && pieces.length === 1 && Buffer.compare(await this.#bytes(base), bytes) === 0;
+    if (base !== undefined && pieces.length === 1 && Buffer.compare(await this.#bytes(base), bytes) === 0) {
+      return { id: base, row: undefined, store: async () => void this.#recent.set(kind, base) };
+    }
     const cost = rowBytes + weightOf(pieces);
-    const id = isSame ? base : base === undefined ? idOf(random(), cost) : idOf(chainOf(base), costOf(base) + cost);
-    if (!isSame) {
+    const chain = this.#generation === 0 ? random() : `${this.#generation}.${random()}`;
+    const id = base === undefined ? idOf(chain, cost) : idOf(chainOf(base), costOf(base) + cost);
+    const store = async (): Promise<void> => {
       await this.#map.set(this.#prefix + id, row);
       this.#cache.rows.set(this.#prefix + id, row);
       if (previous !== undefined) this.#cache.bytes.delete(this.#prefix + previous);
       this.#cache.bytes.set(this.#prefix + id, bytes);
+      this.#recent.set(kind, id);
+    };
+    return { id, row, store };
+  }
+
+  /** Yields the values that are neither in `used` nor below one that is. */
+  async *unused(used: Iterable<string>): AsyncGenerator<{ key: string; generation: number }, void> {
+    const needed = new Set(used);
+    /** A large row is fetched for its base only if its chain goes on. */
+    let large: string | undefined;
+    for await (const { key, value, omittedBytes } of this.#map.entries({ prefix: this.#prefix, largeValues: false })) {
+      const id = key.slice(this.#prefix.length);
+      if (large !== undefined && chainOf(large) === chainOf(id)) {
+        const base = (await this.#map.get(this.#prefix + large))?.value.base;
+        if (base !== undefined) needed.add(base);
+      }
+      large = undefined;
+      if (!needed.has(id)) yield { key, generation: generationOf(id) };
+      else if (omittedBytes !== undefined) large = id;
+      else if (value.base !== undefined) needed.add(value.base);
     }
-    this.#recent.set(kind, id);
-    return id;
   }
 
   async load(kind: string, id: string): Promise<Uint8Array> {
@@ -84,7 +123,7 @@ export class Values {
     let best: ValueRow = { base: undefined, pieces: [bytes] };
     for (const base of new Set(bases)) {
       const room = base === undefined ? 0 : maxReadFactor * bytes.length - costOf(base) - rowBytes;
-      if (base === undefined || room <= 0) continue;
+      if (base === undefined || room <= 0 || !this.isCurrent(base)) continue;
       const pieces = difference(await this.#bytes(base), bytes);
       const weight = weightOf(pieces);
       // A base that saves little is not worth reading.

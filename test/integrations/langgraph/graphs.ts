@@ -1,7 +1,7 @@
 /** Graphs for the tests, and a mesh whose maps can be watched. */
 import { createHash } from 'node:crypto';
-import { AIMessage } from '@langchain/core/messages';
-import { MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
+import { AIMessage, RemoveMessage } from '@langchain/core/messages';
+import { MessagesAnnotation, MessagesDeltaValue, START, StateGraph, StateSchema } from '@langchain/langgraph';
 import type { Mesh } from '../../../src/index.ts';
 
 for (const name of ['LANGSMITH_TRACING', 'LANGSMITH_TRACING_V2', 'LANGCHAIN_TRACING', 'LANGCHAIN_TRACING_V2']) {
@@ -22,6 +22,21 @@ export const reply = (state: { messages: { content: unknown }[] }) => ({
   messages: [new AIMessage(text(state.messages.at(-1)?.content))],
 });
 export const chat = () => new StateGraph(MessagesAnnotation).addNode('model', reply).addEdge(START, 'model');
+
+export const kinds = {
+  'a list of messages': chat,
+  'a subgraph that is given the messages': () =>
+    new StateGraph(MessagesAnnotation).addNode('model', chat().compile()).addEdge(START, 'model'),
+  'a delta channel': () =>
+    new StateGraph(new StateSchema({ messages: MessagesDeltaValue })).addNode('model', reply).addEdge(START, 'model'),
+  'a sliding window': () =>
+    new StateGraph(MessagesAnnotation)
+      .addNode('model', (state) => {
+        const old = state.messages.slice(0, -39).map(({ id }) => new RemoveMessage({ id: id as string }));
+        return { messages: [...old, ...reply(state).messages] };
+      })
+      .addEdge(START, 'model'),
+} as unknown as Record<string, typeof chat>;
 
 export const storedBytes = async (mesh: Mesh) => (await mesh.coordination.storage()).usedBytes;
 export const keysIn = async (mesh: Mesh, name = 'langgraph.checkpoints') =>

@@ -1,20 +1,18 @@
-import { AIMessage, HumanMessage, RemoveMessage } from '@langchain/core/messages';
+import { AIMessage, HumanMessage } from '@langchain/core/messages';
 import {
   Annotation,
   Command,
   interrupt,
   MemorySaver,
   MessagesAnnotation,
-  MessagesDeltaValue,
   START,
   StateGraph,
-  StateSchema,
 } from '@langchain/langgraph';
 import { type BaseCheckpointSaver, emptyCheckpoint, RESUME } from '@langchain/langgraph-checkpoint';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { MeshSaver } from '../../../src/langgraph.ts';
-import { chat, contents, keysIn, on, reply, say, storedBytes, text, watched } from './graphs.ts';
+import { chat, contents, keysIn, kinds, on, reply, say, storedBytes, text, watched } from './graphs.ts';
 
 let mesh: Mesh;
 beforeEach(async () => {
@@ -29,21 +27,6 @@ afterEach(async () => {
 const fresh = (of = mesh) => ({ checkpointer: new MeshSaver(of) });
 const isWrite = (method: string) => ['set', 'compareAndSet', 'delete'].includes(method);
 const metadata = { source: 'loop', step: 0, parents: {} } as const;
-
-const kinds = {
-  'a list of messages': chat,
-  'a subgraph that is given the messages': () =>
-    new StateGraph(MessagesAnnotation).addNode('model', chat().compile()).addEdge(START, 'model'),
-  'a delta channel': () =>
-    new StateGraph(new StateSchema({ messages: MessagesDeltaValue })).addNode('model', reply).addEdge(START, 'model'),
-  'a sliding window': () =>
-    new StateGraph(MessagesAnnotation)
-      .addNode('model', (state) => {
-        const old = state.messages.slice(0, -39).map(({ id }) => new RemoveMessage({ id: id as string }));
-        return { messages: [...old, ...reply(state).messages] };
-      })
-      .addEdge(START, 'model'),
-} as unknown as Record<string, typeof chat>;
 
 describe.each(Object.entries(kinds))('with %s', (_, builder) => {
   it('stores as much for late turns as for early ones', { tags: ['large'] }, async () => {
@@ -110,6 +93,16 @@ it('takes the input of a run_id once, however often it is invoked', async () => 
   await expect(run('one', failing.addEdge(START, 'model') as never)).rejects.toThrow('down');
   for (const _ of [1, 2]) expect(contents(await run('one'))).toEqual(['one', text('one')]);
   expect(contents(await run('two'))).toEqual(['one', text('one'), 'two', text('two')]);
+});
+
+it('takes every input whose run_id is only in configurable, also after one that was stored', async () => {
+  const run = (content: string, more: object = {}) =>
+    chat()
+      .compile(fresh())
+      .invoke(say(content), { configurable: { thread_id: 't', run_id: 'mine' }, ...more });
+  for (const _ of [1, 2]) expect(contents(await run('one', { metadata: { run_id: 'mine' } }))).toHaveLength(2);
+  await run('two');
+  expect(contents(await run('three'))).toEqual(['one', 'two', 'three'].flatMap((said) => [said, text(said)]));
 });
 
 it('stores a channel only when it changes, and gives back bytes and classes', async () => {
@@ -238,6 +231,28 @@ describe('deleting', () => {
     await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
     await saver.deleteThread('t');
     expect(await keysIn(small)).toEqual([]);
+  });
+
+  it('idle threads spares one that was answered in a subgraph, or in the middle of a node', async () => {
+    const asking = (times: number) =>
+      new StateGraph(MessagesAnnotation)
+        .addNode('ask', () => say(Array.from({ length: times }, () => interrupt('And?')).join()))
+        .addEdge(START, 'ask')
+        .addEdge('ask', 'ask');
+    const nested = new StateGraph(MessagesAnnotation).addNode('inner', asking(1).compile()).addEdge(START, 'inner');
+    const graphs = Object.entries({
+      idle: nested.compile(fresh()),
+      nested: nested.compile(fresh()),
+      node: asking(2).compile(fresh()),
+    });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000, shouldAdvanceTime: true });
+    for (const [name, graph] of graphs) await graph.invoke(say('hello'), on(name));
+    vi.useRealTimers();
+    for (const [name, graph] of graphs.slice(1)) await graph.invoke(new Command({ resume: 'yes' }), on(name));
+    const saver = new MeshSaver(mesh);
+    expect(await saver.deleteIdleThreads(1_800_000)).toBe(1);
+    const left = await Promise.all(graphs.map(async ([name]) => (await saver.getTuple(on(name))) !== undefined));
+    expect(left).toEqual([false, true, true]);
   });
 
   it('idle threads spares the others, and finishes a deletion that was cut short', async () => {
