@@ -248,7 +248,7 @@ describe('deleting', () => {
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000, shouldAdvanceTime: true });
     for (const [name, graph] of graphs) await graph.invoke(say('hello'), on(name));
     vi.useRealTimers();
-    for (const [name, graph] of graphs.slice(1)) await graph.invoke(new Command({ resume: 'yes' }), on(name));
+    for (const [name, graph] of graphs.slice(1)) await graph.invoke(new Command({ resume: 'yes' }) as never, on(name));
     const saver = new MeshSaver(mesh);
     expect(await saver.deleteIdleThreads(1_800_000)).toBe(1);
     const left = await Promise.all(graphs.map(async ([name]) => (await saver.getTuple(on(name))) !== undefined));
