@@ -15,11 +15,12 @@ import {
   type Tool,
 } from '@openai/agents';
 import { type Flow, QuorateError } from '../../index.ts';
+import { withMembers } from './members.ts';
 import { withFirstOffer } from './mesh-tools.ts';
-import { ModelSteps } from './model-steps.ts';
+import { modelSteps } from './model-steps.ts';
 import { sessionSteps } from './session-steps.ts';
 import { guardrailSteps, Steps } from './steps.ts';
-import { type ToolOptions, toolSteps } from './tool-steps.ts';
+import { type ToolOptions, ToolSteps, withStoredCustomData } from './tool-steps.ts';
 
 /** The settings of the SDK's `Runner`, and those of the steps. */
 export interface DurableOptions extends Partial<RunConfig>, ToolOptions {}
@@ -49,12 +50,12 @@ const refused = (name: string, text: string): QuorateError => new QuorateError('
 /** The agent of which each copy was made. `result.lastAgent` is a copy, and may be run again. */
 const originals = new WeakMap<AnyAgent, AnyAgent>();
 
-const modelSteps = <Name>(steps: Steps, model: Model | Name): Model | Name =>
-  typeof model === 'object' && model !== null ? new ModelSteps(steps, model as Model) : model;
+const modelOrName = <Name>(steps: Steps, model: Model | Name): Model | Name =>
+  typeof model === 'object' && model !== null ? modelSteps(steps, model as Model) : model;
 
 export class DurableRunner extends Runner {
   readonly #steps: Steps;
-  readonly #options: ToolOptions;
+  readonly #tools: ToolSteps;
   readonly #agents = new Map<AnyAgent, AnyAgent>();
   readonly #sessions = new WeakMap<Session, Session>();
   /** For an agent that runs inside a step. */
@@ -63,15 +64,16 @@ export class DurableRunner extends Runner {
   constructor(steps: Steps, options: DurableOptions) {
     const plain = new Runner(options);
     const { model, modelProvider, inputGuardrails = [], outputGuardrails = [] } = plain.config;
+    const getModel = async (name?: string): Promise<Model> => modelSteps(steps, await modelProvider.getModel(name));
     super({
       ...options,
-      ...(model !== undefined && { model: modelSteps(steps, model) }),
-      modelProvider: { getModel: async (name) => new ModelSteps(steps, await modelProvider.getModel(name)) },
+      ...(model !== undefined && { model: modelOrName(steps, model) }),
+      modelProvider: withMembers(modelProvider, (key) => (key === 'getModel' ? getModel : undefined)),
       inputGuardrails: inputGuardrails.map((one) => guardrailSteps(steps, one, 'execute')),
       outputGuardrails: outputGuardrails.map((one) => guardrailSteps(steps, one, 'execute')),
     });
     this.#steps = steps;
-    this.#options = options;
+    this.#tools = new ToolSteps(steps, options);
     this.#plain = plain;
   }
 
@@ -94,6 +96,7 @@ export class DurableRunner extends Runner {
       );
     }
     const { session } = options;
+    this.#steps.earlierOutput = undefined;
     return super.run(this.#copyOf(agent), input as string, {
       ...options,
       ...(session && { session: this.session(session) }),
@@ -126,20 +129,28 @@ export class DurableRunner extends Runner {
     const [steps, copy] = [this.#steps, Object.create(agent) as AnyAgent];
     this.#agents.set(agent, copy);
     originals.set(copy, agent);
-    copy.model = modelSteps(steps, agent.model);
+    copy.model = modelOrName(steps, agent.model);
     copy.inputGuardrails = agent.inputGuardrails.map((one) => guardrailSteps(steps, one, 'execute'));
     copy.outputGuardrails = agent.outputGuardrails.map((one) => guardrailSteps(steps, one, 'execute'));
     copy.handoffs = agent.handoffs.map((one) => (one instanceof Handoff ? this.#handoff(one) : this.#copyOf(one)));
-    const inSteps = (tools: readonly Tool[]): Tool[] => tools.map((one) => toolSteps(steps, one, this.#options));
+    const inSteps = (tools: readonly Tool[]): Tool[] => tools.map((one) => this.#tools.of(one));
     let pinned: Promise<void> | undefined;
-    copy.getMcpTools = async (...given) => inSteps(await agent.getMcpTools(...given));
+    copy.getMcpTools = async (...given) => {
+      const found = await agent.getMcpTools(...given);
+      const extracts = agent.mcpServers.some((server) => server.customDataExtractor !== undefined);
+      return inSteps(extracts ? found.map((one) => withStoredCustomData(steps, one)) : found);
+    };
     copy.getAllTools = async (...given) => {
       pinned ??= withFirstOffer(steps, agent.tools).then((tools) => {
         copy.tools = inSteps(tools);
       });
       await pinned;
-      return agent.getAllTools.apply(copy, given);
+      return (await agent.getAllTools.apply(copy, given)).map((one) => this.#tools.ofFound(one));
     };
+    // These read nothing that the copy changes, and in a subclass they may use private fields.
+    copy.getSystemPrompt = agent.getSystemPrompt.bind(agent);
+    copy.getPrompt = agent.getPrompt.bind(agent);
+    copy.processFinalOutput = agent.processFinalOutput.bind(agent);
     return copy;
   }
 

@@ -3,7 +3,7 @@
  *
  * A change is one row, created under the next number with `compareAndSet`. So it appears whole, and all writers agree on
  * the order. Keys sort from the newest row to the oldest, so the last items are read without the others. Rows never
- * change, and are deleted only below a row that replaces the whole history.
+ * change, and are deleted only below a row that begins a new history.
  */
 import { randomUUID } from 'node:crypto';
 import { QuorateError, type StrongMap } from '../../index.ts';
@@ -15,8 +15,29 @@ interface End {
   readonly count?: number;
 }
 
+/** The digests of a transaction's id, and of what it does. */
+export interface Operation {
+  readonly id: string;
+  readonly content: string;
+}
+
+/** A change that depends on the history. */
+export interface Revision {
+  /** `replace` gets the whole history, and `add` none of it. */
+  readonly kind: 'add' | 'replace';
+  readonly operation?: Operation;
+  /** Returns the items of the row, or undefined if none is needed. `earlier` is the operation with the same id. */
+  readonly decide: (items: unknown[], earlier: Operation | undefined) => Promise<readonly unknown[] | undefined>;
+}
+
 type Change =
-  | { readonly kind: 'add' | 'replace'; readonly items: readonly unknown[] }
+  | {
+      readonly kind: 'add' | 'replace';
+      readonly items: readonly unknown[];
+      /** A `replace` that continues the history. The rows below stay, so that a late writer finds its number taken. */
+      readonly isRevision?: boolean;
+      readonly operation?: Operation;
+    }
   | { readonly kind: 'pop'; readonly end: End };
 
 export type Row = Change & { readonly id: string };
@@ -30,6 +51,8 @@ export interface Once {
 const lastNumber = 36 ** 9 - 1;
 /** A reader passes this many popped rows rather than begin another read. */
 const maxSkipped = 16;
+
+const beginsHistory = (change: Change): boolean => change.kind === 'replace' && change.isRevision !== true;
 
 export class History {
   /** The start of all keys of this history. */
@@ -57,6 +80,19 @@ export class History {
     while (made === undefined) if (await this.#create(++last, { kind, items, id })) made = last;
     if (kind === 'replace') await this.#deleteBelow(made);
     return made;
+  }
+
+  /** Decides again if another writer came first. Returns the number of the newest row. */
+  async revise({ kind, operation, decide }: Revision, once?: Once): Promise<number> {
+    const id = once?.id ?? randomUUID();
+    for (;;) {
+      const { items: before, newest } = await this.read(kind === 'add' ? 0 : Number.POSITIVE_INFINITY);
+      if ((await this.#find(once, newest)) !== undefined) return newest;
+      const items = await decide(before, operation && (await this.#operation(operation.id, newest)));
+      if (items === undefined) return newest;
+      const row = { kind, items, id, isRevision: true, ...(operation && { operation }) };
+      if (await this.#create(newest + 1, row)) return newest + 1;
+    }
   }
 
   async pop(once?: Once): Promise<unknown> {
@@ -115,12 +151,20 @@ export class History {
     return undefined;
   }
 
+  async #operation(id: string, newest: number): Promise<Operation | undefined> {
+    for await (const [, row] of this.#rowsFrom(newest)) {
+      if (row.kind !== 'pop' && row.operation?.id === id) return row.operation;
+      if (beginsHistory(row)) break;
+    }
+    return undefined;
+  }
+
   async #isReplacedAfter(row: number): Promise<boolean> {
     const newest = await this.#newest();
     if (newest <= row) return false;
-    for await (const [number, { kind }] of this.#rowsFrom(newest)) {
+    for await (const [number, change] of this.#rowsFrom(newest)) {
       if (number <= row) break;
-      if (kind === 'replace') return true;
+      if (beginsHistory(change)) return true;
     }
     return false;
   }

@@ -1,7 +1,10 @@
 /** Makes each call of a tool a step, and asks for approvals through `flow.approve`. */
 import {
   Agent,
+  attachClientToolSearchExecutor,
   type FunctionTool,
+  getClientToolSearchExecutor,
+  type HostedTool,
   invokeFunctionTool,
   type Model,
   type RunContext,
@@ -12,10 +15,11 @@ import {
 } from '@openai/agents';
 import { isQuorateError, QuorateError, type StepContext, type StepOptions } from '../../index.ts';
 import { signalOf } from '../flow-steps.ts';
+import { copyWith, withMembers } from './members.ts';
 import { guardrailSteps, type Steps } from './steps.ts';
 
 /** The options of the steps of one tool. */
-export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input'>;
+export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input' | 'signal'>;
 
 export interface ToolOptions {
   /**
@@ -52,25 +56,60 @@ export const noApproval = tool({
   execute: () => '',
 }).needsApproval as unknown as FunctionTool['needsApproval'];
 
-/** The SDK keeps some settings under symbols, and some in fields that are not enumerable. */
-const copyWith = <T extends object>(original: T, changes: object): T =>
-  Object.create(Object.getPrototypeOf(original), {
-    ...Object.getOwnPropertyDescriptors(original),
-    ...Object.getOwnPropertyDescriptors(changes),
-  });
+/** The tools of one runner, wherever they come from. Each has one wrapper, because the SDK compares them by identity. */
+export class ToolSteps {
+  readonly #steps: Steps;
+  readonly #options: ToolOptions;
+  readonly #made = new WeakMap<Tool, Tool>();
 
-export function toolSteps(steps: Steps, given: Tool, options: ToolOptions): Tool {
+  constructor(steps: Steps, options: ToolOptions) {
+    this.#steps = steps;
+    this.#options = options;
+  }
+
+  of(given: Tool): Tool {
+    const made =
+      this.#made.get(given) ??
+      (given.type === 'hosted_tool' ? this.#search(given) : localSteps(this.#steps, given, this.#options));
+    this.#made.set(given, made).set(made, made);
+    return made;
+  }
+
+  /** For a tool that a subclass of `Agent` has found. */
+  ofFound(given: Tool): Tool {
+    const known = this.#made.get(given);
+    if (known !== undefined) return known;
+    const made = new Proxy(this.of(given), {
+      get: (inSteps, key) => Reflect.get(this.#steps.isEarlierTurn ? given : inSteps, key),
+    });
+    this.#made.set(given, made).set(made, made);
+    return made;
+  }
+
+  /** The provider runs a hosted tool. But a search may run here, and return tools that no agent lists. */
+  #search(given: HostedTool): HostedTool {
+    const search = getClientToolSearchExecutor(given);
+    if (search === undefined) return given;
+    return attachClientToolSearchExecutor(copyWith(given, {}), async (asked) => {
+      const found = [(await search(asked)) ?? []].flat();
+      // These stay as they are for the rest of the run, because the SDK may have stopped it for their approval.
+      return this.#steps.isEarlierTurn ? found : found.map((one) => this.of(one));
+    });
+  }
+}
+
+function localSteps(steps: Steps, given: Exclude<Tool, HostedTool>, options: ToolOptions): Tool {
   const { tools = {} } = options;
   const terms = Object.hasOwn(tools, given.name) ? tools[given.name] : undefined;
   if (given.type === 'function') return functionSteps(steps, given, terms, options.approvalTimeoutMs);
-  if (terms === false || given.type === 'hosted_tool') return given;
+  if (terms === false) return given;
   const methodSteps = (owner: object, methods: readonly string[]): object => {
     const asStep = (method: string) => (input: unknown, context: unknown) =>
       steps.run(`tool ${given.name}`, () => Reflect.get(owner, method).call(owner, input, context), {
         ...(terms as StepOptions<unknown>),
         input,
       });
-    return Object.fromEntries(methods.map((method) => [method, asStep(method)]));
+    return withMembers(owner, (key) => (typeof key === 'string' && methods.includes(key) ? asStep(key) : undefined));
   };
   if (given.type === 'shell')
     return given.shell ? copyWith(given, { shell: methodSteps(given.shell, ['run']) }) : given;
@@ -100,14 +139,15 @@ function functionSteps(
       }
       return { output: await invokeFunctionTool({ tool: given, ...call }) };
     }
+    const { signal } = call.details;
     const work = async (step: StepContext): Promise<Outcome> => {
       if (!isApproved && (await needsApproval(given, call))) return { needsApproval: true };
-      const details = copyWith(call.details, { step, signal: signalOf(step, call.details.signal) });
+      const details = copyWith(call.details, { step, signal: signalOf(step, signal) });
       return { output: await invokeFunctionTool({ tool: given, ...call, details }) };
     };
     const undoCall = (done: Outcome, step: StepContext): unknown =>
       'output' in done && undo?.(done.output as never, step);
-    return steps.run(`tool ${given.name}`, work, { ...options, ...shown, ...(undo && { undo: undoCall }) });
+    return steps.run(`tool ${given.name}`, work, { ...options, ...shown, signal, ...(undo && { undo: undoCall }) });
   };
   const invoke = async (call: Call, isApproved: boolean): Promise<unknown> => {
     const outcome = await attempt(call, isApproved);
@@ -127,6 +167,16 @@ function functionSteps(
     timeoutMs: undefined,
     inputGuardrails: given.inputGuardrails?.map((one) => guardrailSteps(steps, one, 'run')),
     outputGuardrails: given.outputGuardrails?.map((one) => guardrailSteps(steps, one, 'run')),
+  });
+}
+
+/** An MCP tool keeps what its server's extractor reads in the process that called it, so a replay could not extract it. */
+export function withStoredCustomData(steps: Steps, given: Tool): Tool {
+  const extract = given.type === 'function' ? given.customDataExtractor : undefined;
+  if (extract === undefined) return given;
+  return copyWith(given, {
+    customDataExtractor: (context: Parameters<typeof extract>[0]) =>
+      steps.isEarlierTurn ? extract(context) : steps.run(`custom data ${given.name}`, () => extract(context)),
   });
 }
 
@@ -168,7 +218,10 @@ async function askPerson(
   timeoutMs: number | undefined,
 ): Promise<string | undefined> {
   try {
-    await flow.approve(name, { tool: name, input: argumentsOf(call) }, timeoutMs === undefined ? {} : { timeoutMs });
+    const { signal, toolCall: { namespace } = {} } = call.details;
+    // Tools of two namespaces may have one name.
+    const question = { tool: name, ...(namespace !== undefined && { namespace }), input: argumentsOf(call) };
+    await flow.approve(name, question, { signal, ...(timeoutMs !== undefined && { timeoutMs }) });
     return undefined;
   } catch (error) {
     if (isQuorateError(error, 'TIMED_OUT')) return 'Nobody approved the call in time.';

@@ -5,6 +5,7 @@ import {
   handoff,
   InputGuardrailTripwireTriggered,
   MemorySession,
+  ModelBehaviorError,
   RunState,
   retryPolicies,
   run,
@@ -124,12 +125,12 @@ describe('a durable run', () => {
     expect([result, ...steps.map(({ state }) => state)]).toEqual(['ok', 'failed', 'done']);
   });
 
-  it('passes text on live, and does not retry a stream that broke after it', async () => {
+  it('passes text on live, and lets no policy of the SDK retry a stream after it', async () => {
     const seen = Promise.withResolvers<void>();
     async function* events() {
       yield { type: 'output_text_delta' as const, delta: 'Hel' };
       await seen.promise;
-      throw new Error('cut');
+      throw new ModelBehaviorError('cut');
     }
     const retry = { maxRetries: 1, policy: () => true };
     const agent = new Agent({

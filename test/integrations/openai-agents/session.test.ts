@@ -9,6 +9,14 @@ import { newMesh } from '../ai-sdk/replayed.ts';
 import { user } from './scripted.ts';
 
 const textsOf = (items: unknown[]) => items.map((item) => (item as { content: string }).content);
+const append = (operationId: string, text: string) => ({
+  operationId,
+  transaction: { type: 'append_items' as const, items: [user(text)] },
+});
+const swap = (operationId: string, old: string, text: string) => ({
+  operationId,
+  transaction: { type: 'replace_suffix' as const, expectedSuffix: [user(old)], replacement: [user(text)] },
+});
 const mapOf = (mesh: Mesh) => mesh.coordination.map('openai-agents/sessions');
 
 /** A mesh that counts the characters of the rows that pass, and calls `before` ahead of each write. */
@@ -41,7 +49,26 @@ it('gives the results of MemorySession on random operations', async () => {
       .uint8Array()
       .map((data) => ({ ...user(''), providerData: { data, 'quorate.x': undefined, $packed: new Date(5) } })),
   );
+  const callId = fc.constantFrom('a', 'b');
+  const call = fc.record({ type: fc.constant('function_call'), name: fc.constant('f'), callId, arguments: callId });
+  // Few values, so that suffixes match and operations repeat. Their keys come in both orders.
+  const few = fc.array(fc.oneof(call, fc.constantFrom(user('a'), { content: 'a', role: 'user' })), { maxLength: 2 });
+  const transaction = fc.oneof(
+    { weight: 4, arbitrary: fc.record({ type: fc.constant('append_items'), items: few }) },
+    { weight: 4, arbitrary: fc.record({ type: fc.constant('replace_suffix'), expectedSuffix: few, replacement: few }) },
+    { weight: 1, arbitrary: fc.constantFrom(undefined, { type: 'other' }, { type: 'append_items', items: [{}] }) },
+  );
+  const operationId = fc.constantFrom(...'1234567 ');
+  const mutation = fc.record({ type: fc.constant('replace_function_call'), callId, replacement: call });
   const operation = fc.oneof(
+    {
+      weight: 8,
+      arbitrary: fc.tuple(fc.constant('applyHistoryTransaction'), fc.record({ operationId, transaction })),
+    },
+    {
+      weight: 2,
+      arbitrary: fc.tuple(fc.constant('applyHistoryMutations'), fc.record({ mutations: fc.array(mutation) })),
+    },
     { weight: 5, arbitrary: fc.tuple(fc.constant('addItems'), fc.array(item, { maxLength: 4 })) },
     { weight: 6, arbitrary: fc.tuple(fc.constant('popItem')) },
     {
@@ -55,7 +82,11 @@ it('gives the results of MemorySession on random operations', async () => {
     fc.asyncProperty(fc.array(operation, { maxLength: 60, size: 'max' }), async (operations) => {
       const [id, memory] = [String(sessions++), new MemorySession()];
       for (const [method, given] of [...operations, ['getItems']] as ['getItems', never][]) {
-        expect(await new MeshSession(mesh, id)[method](given)).toEqual(await memory[method](given));
+        const [ours, theirs] = [new MeshSession(mesh, id), memory].map(async (session) => [
+          await session[method](structuredClone(given)).catch((error) => error.constructor),
+          await session.getItems(),
+        ]);
+        expect(await ours).toEqual(await theirs);
       }
     }),
     { numRuns: runs(100), seed: 30 },
@@ -100,6 +131,27 @@ it('does not pop an item that was popped and cleared while its write was under w
   expect(await new MeshSession(watched(mesh, meanwhile).mesh, 'chat').popItem()).toBeUndefined();
 });
 
+it('applies a transaction once, and one of those that expect the same end, among many writers', async () => {
+  const mesh = await newMesh();
+  const session = () => new MeshSession(mesh, 'chat');
+  await Promise.all([...'123'].map(() => session().applyHistoryTransaction(append('first', 'a'))));
+  const swaps = await Promise.allSettled([...'xyz'].map((id) => session().applyHistoryTransaction(swap(id, 'a', id))));
+  const won = [...'xyz'].filter((_id, at) => swaps[at]?.status === 'fulfilled');
+  expect([won.length, textsOf(await session().getItems())]).toEqual([1, won]);
+});
+
+it('loses no write that was under way while the history was revised', async () => {
+  const mesh = await newMesh();
+  const other = new MeshSession(mesh, 'chat');
+  await other.addItems([user('a')]);
+  const meanwhile = vi.fn().mockImplementationOnce(async () => {
+    await other.applyHistoryTransaction(swap('1', 'a', 'b'));
+    await other.applyHistoryTransaction(swap('2', 'b', 'c'));
+  });
+  await new MeshSession(watched(mesh, meanwhile).mesh, 'chat').addItems([user('late')]);
+  expect(textsOf(await other.getItems())).toEqual(['c', 'late']);
+});
+
 it('makes a change once, however often its step is attempted', async () => {
   const mesh = await newMesh();
   const session = new MeshSession(mesh, 'chat');
@@ -109,13 +161,15 @@ it('makes a change once, however often its step is attempted', async () => {
     clear: () => session.clearSession(),
     add: () => session.addItems([user('a'), user('b')]),
     pop: () => session.popItem(),
+    // The SDK makes up another id in each execution of a run.
+    append: () => session.applyHistoryTransaction(append(crypto.randomUUID(), 'c')),
   };
   for (const [key, change] of Object.entries(changes)) {
     const first = await attempt<unknown>(key, change);
     await session.addItems([user(`after ${key}`)]);
     expect(await attempt<unknown>(key, change)).toEqual(first);
   }
-  expect(textsOf(await session.getItems())).toEqual(['after clear', 'a', 'b', 'after pop']);
+  expect(textsOf(await session.getItems())).toEqual(['after clear', 'a', 'b', 'after pop', 'c', 'after append']);
 });
 
 it('adds, pops and reads the end at a cost that does not grow with the history', { tags: ['large'] }, async () => {
