@@ -139,8 +139,11 @@ export function fetchMissing(turn: Turn): void {
     const wanted = slot && missingDigest(state, slot);
     if (slot === undefined || wanted === undefined) continue;
     asked++;
-    if (now.monotonicMs - slot.fetchedAt < answerTimeOf(state)) continue;
     const from = holders(state, slot);
+    // On a narrow link the answer may be queued behind others. Asking again and again would fill the link with copies.
+    const quietSince = slot.fetches === 0 ? slot.fetchedAt : Math.max(slot.fetchedAt, state.progressAt);
+    const doublings = Math.min(maxDoublings, Math.floor(slot.fetches / (from.length + 1)));
+    if (now.monotonicMs - quietSince < answerTimeOf(state) * 2 ** doublings) continue;
     slot.fetchedAt = now.monotonicMs;
     const holder = from[slot.fetches++ % from.length];
     if (holder !== undefined) send(turn, holder, { type: 'fetchBatch', seq, digest: wanted });
@@ -149,6 +152,8 @@ export function fetchMissing(turn: Turn): void {
 
 /** The most batches requested at once, so that responses do not pile up. */
 const maxFetches = 8;
+/** The wait for a batch doubles whenever all its holders were asked in vain, up to this many times. */
+const maxDoublings = 3;
 
 function missingDigest(state: ReplicaState, slot: Slot): string | undefined {
   const { committed, awaiting } = slot;

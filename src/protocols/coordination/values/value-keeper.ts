@@ -23,7 +23,7 @@ import { ValueStore } from './value-store.ts';
 const lagMs = 1_000;
 /** The most newly used values that wait to be checked, and the most that are fetched at once. */
 const maxRecent = 10_000;
-const maxFetches = 8;
+const maxFetches = 32;
 const pageValues = 32;
 /** The pause before a sweep that tries again, in milliseconds. It is longer if sweeps cost much. */
 const firstRetryMs = 500;
