@@ -103,6 +103,15 @@ export class Attempts {
     return this.#queued > 0 && this.#placed === 0;
   }
 
+  get isPlaced(): boolean {
+    return this.#placed > 0;
+  }
+
+  /** All that is running waits for children. */
+  get isWithChildren(): boolean {
+    return this.#running.size > 0 && this.#steps().length === 0;
+  }
+
   /** No step runs, or is about to. */
   get isResting(): boolean {
     return this.#pause !== undefined ? this.#placed === 0 : this.#steps().length === 0;

@@ -24,6 +24,7 @@ import {
   causeIn,
   decoded,
   encodeFailure,
+  endsItsProcesses,
   failureIn,
   lostTooMany,
   notAwaited,
@@ -128,7 +129,7 @@ export class Execution {
       },
       onLost: (error) => this.stop(error),
     });
-    const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools.suspects, journal)];
+    const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools, journal)];
     const { progress } = this;
     this.#jobs = new Jobs(parts, { journal, attempts, trial, progress, over, refuse: (why) => this.#refuse(why) });
     this.children = new Children(parts, journal, () => over.share());
@@ -161,7 +162,7 @@ export class Execution {
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
     this.#jobs.writeLeftovers();
     await journal.written();
-    if (trial.isGuilty && trial.blamesCode) return this.#giveUp();
+    if (await this.#judge()) return;
     await trial.begin(over);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
@@ -172,13 +173,20 @@ export class Execution {
     void this.#deliver();
   }
 
-  /** Ends or stops a run without running its code, which is what ends its processes. */
-  async #giveUp(): Promise<void> {
-    const { losses } = this.#trial;
-    const index = this.#journal.entries.findIndex(isUndoing);
-    const entry = this.#journal.entries[index];
-    if (entry === undefined) this.#refuse({ call: 0, was: '', losses });
-    else await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(losses));
+  /** Fails a run that ends its processes. Returns true if it was ended without its code, which only undos still need. */
+  async #judge(): Promise<boolean> {
+    const { entries } = this.#journal;
+    const { blame } = this.#trial;
+    if (blame.isGuilty && !this.#ending.aborted) {
+      const error = endsItsProcesses(this.id, blame.losses, blame.isOnCode ? undefined : blame.step);
+      await this.write({ kind: 'failing', value: encodeFailure(error) });
+    }
+    const isNeedless = blame.isConvicted && !entries.some(({ kind }) => kind === 'done');
+    if (!isNeedless && !(blame.isGuilty && blame.isOnCode)) return false;
+    const index = entries.findIndex(isUndoing);
+    const entry = entries[index];
+    if (entry !== undefined) await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(blame.losses));
+    return true;
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -328,7 +336,7 @@ export class Execution {
     await settled();
     for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
       // The last outcome may be what makes the code end its process, and undoing does not need it.
-      this.#isFrozen ||= this.#trial.blamesCode && this.#ending.aborted && this.#ahead.size === 0;
+      this.#isFrozen ||= this.#trial.blame.isOnCode && this.#ending.aborted && this.#ahead.size === 0;
       const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
       const found = isNeeded ? this.#journal.valueAt(this.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
@@ -343,7 +351,7 @@ export class Execution {
     const isAtEnd = this.delivered === this.#journal.entries.length;
     if (isAtEnd || over.aborted) this.#stall.cancel();
     else this.#stall.setBy(tools.clock.now() + stallMs);
-    if (isAtEnd && this.#trial.isOn) void this.#acquitIfResting();
+    if (isAtEnd && this.#trial.isOn) void this.#noteIfWaiting();
     if (this.#end === undefined || this.#isFrozen || over.aborted) return;
     if (!isAtEnd) this.#refuseNext();
     else if (!this.#ending.aborted) {
@@ -352,10 +360,18 @@ export class Execution {
     }
   }
 
-  async #acquitIfResting(): Promise<void> {
+  async #noteIfWaiting(): Promise<void> {
     // A rejection that nobody handles ends the process only after this tick.
     await pause(this.#parts.tools.clock, 0);
-    if (!this.#ending.aborted && !this.#isDelivering && this.#attempts.isResting) this.#trial.acquit();
+    const [attempts, trial] = [this.#attempts, this.#trial];
+    if (this.#isDelivering) return;
+    if (this.#ending.aborted) {
+      if (this.#isFrozen && attempts.isWithChildren) trial.onChild();
+    } else if (this.#calls.size > 0) {
+      // Without an open call, the code is still at work, even if it awaits something.
+      if (attempts.isResting) trial.acquit();
+      else if (!attempts.isPlaced) trial.onQueued();
+    }
   }
 
   /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */

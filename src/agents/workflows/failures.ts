@@ -14,6 +14,7 @@ import {
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import type { SuspectStep } from './blame.ts';
 import type { Approval } from './calls.ts';
 import { maxCalls, maxUnread } from './journal/commands.ts';
 
@@ -36,7 +37,7 @@ export interface Obstacle {
   readonly was: string;
   /** Its name in the code. */
   readonly is?: string | undefined;
-  /** The number of consecutive processes that exited while running this call. */
+  /** How many processes in a row exited while running this call. Only earlier releases write it. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
   readonly cause?: Cause;
@@ -68,6 +69,13 @@ export const notOwner = (): QuorateError =>
 
 export const lostTooMany = (losses: number): Error =>
   new Error(`${losses} processes in a row have ended while they worked on it.`);
+
+export function endsItsProcesses(id: string, losses: number, step: SuspectStep | undefined): QuorateError {
+  const [call, was] = step === undefined ? [0, ''] : [step.call + 1, step.name];
+  const place = step === undefined ? 'its own code, outside of any step' : `its step ${call}, '${was}'`;
+  const text = `${losses} processes in a row exited, ran out of memory or stopped answering while they worked on ${place}. Find the cause in their logs, fix it, and start the run again with 'rerun'.`;
+  return new QuorateError('WORKFLOW_FAILED', text, { id, reason: 'crashes', losses, call, was });
+}
 
 export const codeHasChanged = (): Error => new Error('The code has changed: it no longer reaches this step.');
 

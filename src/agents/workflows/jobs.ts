@@ -94,12 +94,8 @@ export class Jobs {
 
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
   perform(call: number, step: Step, ending: WideAbort): void {
-    const { attempts, trial, refuse } = this.#parts;
+    const { attempts, refuse } = this.#parts;
     const { name, isChild } = step;
-    if (!isChild && trial.isGuilty) {
-      refuse({ call: call + 1, was: name, losses: trial.losses });
-      return;
-    }
     const key = step.options.key ?? this.keyOf(call, name);
     const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, tookMs, note }) => {
       note?.(); // In this tick, so that it shares a command with the outcome.
@@ -129,7 +125,8 @@ export class Jobs {
     const onBegin: Job['onBegin'] = () => {
       if (since === undefined && !isUndo && journal.isUpgraded) slowSteps.watch(note);
       since ??= clock.now();
-      return trial.isOn && !isChild ? journal.write({ kind: 'began', call, name }) : undefined;
+      if (isChild && isUndo) trial.onChild();
+      return isChild ? undefined : trial.onAttempt(call, name, isUndo);
     };
     const earlier = progress.failuresOf(call, name);
     try {
@@ -196,8 +193,8 @@ export class Jobs {
     const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
     const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
     const { kind, value, tookMs } =
-      trial.isGuilty && !undo.isChild
-        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.losses)), tookMs: undefined }
+      trial.blame.isGuilty && !undo.isChild
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.blame.losses)), tookMs: undefined }
         : await this.#try(call, { ...undo, name, run }, key, true, over);
     await this.#writeOutcome(timed({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value }, tookMs));
   }

@@ -1,85 +1,92 @@
 /**
- * Finds out whether a run is what ends its processes. A suspect runs apart from other suspects, and notes in its journal
- * when its code or a step begins. The trial is over when the run makes progress, or only waits.
+ * Finds out whether a run is what ends its processes. A suspect runs apart from other suspects, and writes the notes by
+ * which `blame.ts` counts. The trial is over when the run makes progress, or only waits.
  */
+import { pause } from '../../base/runtime/clock.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
-import { isSuspect, type Suspects, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
+import { isSuspect, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { Blame, waitNote } from './blame.ts';
 import type { Entry } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { WideAbort } from './wide-abort.ts';
 
-/** Entries that show that the run can get on, or that give it a new chance. */
-const acquittals: ReadonlySet<string> = new Set([
-  ...['done', 'failed', 'retrying', 'undone', 'notUndone', 'failing'],
-  ...['idle', 'cancel', 'pause', 'resume'],
-]);
+/**
+ * Before its last chance, a suspect lets the process show that it can live without it. Processes may keep ending soon
+ * after their start for another reason: a wrong setting, or new work, which is no suspect yet.
+ */
+const lastChanceAfterMs = 10_000;
+
+type Tools = Pick<CoordinationTools, 'clock' | 'suspects'>;
 
 export class Trial {
-  readonly #suspects: Suspects;
+  readonly blame = new Blame();
+  readonly #tools: Tools;
   readonly #journal: OwnJournal;
-  /** The processes that the run has lost in a row, as far as it may be to blame. */
-  #losses = 0;
-  /** What the current owner has noted last. */
-  #began: 'code' | 'step' | undefined;
-  #blamesCode = false;
   /** Set from the beginning of a trial, which may wait for its turn, until its end. */
   #current: { readonly over: AbortController; turn?: Disposable } | undefined;
+  /** This owner has noted a step or a wait since the code began. The journal may not show it yet. */
+  #isPastCode = false;
 
-  constructor(suspects: Suspects, journal: OwnJournal) {
-    this.#suspects = suspects;
+  constructor(tools: Tools, journal: OwnJournal) {
+    this.#tools = tools;
     this.#journal = journal;
-  }
-
-  get losses(): number {
-    return this.#losses;
-  }
-
-  get isGuilty(): boolean {
-    return this.#losses >= usualMaxLosses;
-  }
-
-  /** The last process ended while it ran the code between the steps. A cancellation does not change that. */
-  get blamesCode(): boolean {
-    return this.#blamesCode;
   }
 
   get isOn(): boolean {
     return this.#current?.turn !== undefined;
   }
 
-  onEntry({ kind, call, value }: Entry): void {
-    if (kind === 'taken') this.#began = undefined;
-    // A note with a value is for people.
-    else if (kind === 'began' && value === undefined) this.#began = call === undefined ? 'code' : 'step';
-    else if (kind === 'lost') {
-      // Format 5 has no notes, so there each loss counts.
-      if (this.#began === undefined && isSuspect(this.#losses) && this.#journal.isUpgraded) return;
-      this.#losses += 1;
-      this.#blamesCode = this.#began === 'code';
-    } else if (acquittals.has(kind)) {
-      this.#losses = 0;
-      this.#began = undefined;
-      this.#blamesCode &&= kind === 'cancel';
-      this.end();
-    }
+  get #isSuspect(): boolean {
+    return isSuspect(this.blame.losses) && this.#journal.isUpgraded;
+  }
+
+  onEntry(entry: Entry): void {
+    this.blame.onEntry(entry, this.#journal.isUpgraded);
+    if (this.#current !== undefined && !this.#isSuspect && entry.kind !== 'began') this.end();
   }
 
   /** Returns a promise if the run is a suspect. It resolves when the code may run, or `over` has aborted. */
   begin(over: WideAbort): Promise<void> | undefined {
-    return isSuspect(this.#losses) && this.#journal.isUpgraded ? this.#begin(over.share()) : undefined;
+    return this.#isSuspect ? this.#begin(over.share()) : undefined;
   }
 
   async #begin(over: AbortSignal): Promise<void> {
     const current: { readonly over: AbortController; turn?: Disposable } = { over: new AbortController() };
     const signal = firstOf(over, current.over.signal);
+    const { clock, suspects } = this.#tools;
+    const { losses } = this.blame;
     this.#current = current;
     try {
-      current.turn = await this.#suspects.enter(this.#losses, usualMaxLosses, signal);
+      if (losses >= usualMaxLosses - 1) await pause(clock, lastChanceAfterMs, signal);
+      current.turn = await suspects.enter(losses, usualMaxLosses, signal);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
     if (signal.aborted) current.turn?.[Symbol.dispose]();
     else await this.#journal.write({ kind: 'began' });
+  }
+
+  /** Call it before each attempt of a step or an undo. The attempt must wait for a promise that it returns. */
+  onAttempt(call: number, name: string, isUndo: boolean): Promise<void> | undefined {
+    const isOverdue = !isUndo && this.blame.isOverdue(call) && this.#journal.isUpgraded;
+    if (!(this.#isSuspect || isOverdue) || this.blame.isRunning(call)) return undefined;
+    this.#isPastCode = true;
+    return this.#journal.write({ kind: 'began', call, name });
+  }
+
+  /** Notes that the code has survived, and that its steps cannot begin yet. They may still be to blame. */
+  onQueued(): void {
+    if (this.#isPastCode || !this.blame.isInCode) return;
+    this.#isPastCode = true;
+    void this.#journal.write({ kind: 'began', name: waitNote });
+  }
+
+  /** The undoing waits for a child, which may need the turn. */
+  onChild(): void {
+    if (!this.isOn) return;
+    this.onQueued();
+    this.end();
   }
 
   /** Notes that the run has survived, and waits for somebody else. */

@@ -1,4 +1,4 @@
-/** Runs that end their processes are found and stopped, and their neighbours finish. */
+/** Runs that end their processes are found and fail, and their neighbours finish. */
 import { expect, it } from 'vitest';
 import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { pause } from '../../../src/base/runtime/clock.ts';
@@ -28,7 +28,7 @@ function neighbours(scene: Scene) {
   return { codes, undone, work };
 }
 
-it.each(['step', 'code'])('a run whose %s ends its process is stuck, and no other run is', async (place) => {
+it.each(['step', 'code'])('a run whose %s ends its process fails, and can be run again', async (place) => {
   const scene = new Scene();
   const { codes, undone, work } = neighbours(scene);
   const crash = () => work(300).then(() => scene.crash());
@@ -45,16 +45,14 @@ it.each(['step', 'code'])('a run whose %s ends its process is stuck, and no othe
   ]);
   expect(await keepRestarting(scene, codes)).toBe(16);
   const where = place === 'step' ? { call: 2, was: 'explode' } : { call: 0 };
-  await expect(poison.result()).rejects.toMatchObject({ data: { state: 'stuck', losses: 16, ...where } });
+  const cause = { data: { reason: 'crashes', losses: 16, ...where } };
+  await expect(poison.result()).rejects.toMatchObject({ data: { state: 'failed' }, cause });
   await idle.signal('go', 1);
   expect([await mail.result(), await idle.result()]).toEqual([undefined, 1]);
   expect(await order.steps()).toMatchObject([{ state: 'undone' }]);
-  await poison.resume();
-  await scene.pass(500);
-  expect(await keepRestarting(scene, codes)).toBe(15);
-  await poison.cancel();
-  expect(await keepRestarting(scene, codes)).toBe(0);
-  expect([(await poison.status()).state, undone]).toEqual(['cancelled', ['before']]);
+  expect(undone).toEqual(['before']);
+  await scene.deploy({ poison: (flow: Flow) => flow.step('before', () => 'fixed') });
+  expect(await scene.resultOf(await poison.rerun())).toBe('fixed');
 });
 
 it('a run whose code ends its process before it reaches its steps can be cancelled', async () => {
@@ -97,4 +95,43 @@ it.each([false, true])('a run that only waits outlives any number of processes (
   }
   await (isPaused ? run.resume() : run.signal('go', true));
   expect(await scene.resultOf(run)).toBe('done');
+});
+
+it('a run whose step waits for a slot outlives any number of processes', async () => {
+  const scene = new Scene();
+  const hog = (flow: Flow) => flow.step('hog', () => pause(scene.shared.clock, 60_000));
+  const work = (flow: Flow, isHog: boolean) => (isHog ? hog(flow) : flow.step('end', () => 'done'));
+  let first = await scene.client.start('work', true);
+  const run = await scene.client.start('work', false);
+  // Both runs are taken at once, and the later one is delayed, so that it finds the slot in use.
+  const late = async (flow: Flow, isHog: boolean) => {
+    if (!isHog) await pause(scene.shared.clock, 0);
+    return work(flow, isHog);
+  };
+  for (let life = 0; life < 40; life++) {
+    await scene.deploy({ work: late }, { concurrency: 1 });
+    await scene.pass(2_000);
+    scene.kill();
+    await first.cancel();
+    first = await scene.client.start('work', true);
+  }
+  expect((await run.status()).endedAt).toBeUndefined();
+  await first.cancel();
+  await scene.deploy({ work });
+  expect(await scene.resultOf(run)).toBe('done');
+});
+
+it('a run outlives any number of processes that other runs end soon after their start', async () => {
+  const scene = new Scene();
+  const work = (flow: Flow) => flow.step('send', () => pause(scene.shared.clock, 5_000));
+  const poison = () => pause(scene.shared.clock, 3_000).then(() => scene.crash());
+  const run = await scene.client.start('work');
+  for (let life = 0; life < 40; life++) {
+    const fresh = await scene.client.start('poison');
+    await scene.deploy({ work, poison });
+    await scene.until(() => !scene.isAlive);
+    await fresh.cancel();
+  }
+  await scene.deploy({ work });
+  expect(await scene.resultOf(run)).toBeUndefined();
 });

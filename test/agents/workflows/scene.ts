@@ -8,12 +8,15 @@ import { outcomeOf, until } from './waiting.ts';
 
 export type Code = (flow: Flow, input: never) => unknown;
 
+/** A process that hangs keeps its runs until its lease ends. */
+type Death = 'exit' | 'hang';
+
 export class Scene {
   readonly shared = new SharedOrder([new JournalReducer()]);
   readonly client = new MeshWorkflows(this.shared.node());
   readonly warnings: unknown[] = [];
   isAlive = false;
-  #kill = (): void => undefined;
+  #kill = (_how: Death): void => undefined;
 
   /** Starts a process, after killing the last one. */
   async deploy(codes: Record<string, Code>, options?: WorkflowOptions): Promise<void> {
@@ -31,9 +34,10 @@ export class Scene {
       }),
       onError: (error) => void this.warnings.push(error),
     });
-    this.#kill = () => {
+    this.#kill = (how) => {
       isDead = true;
       Object.assign(tools.ordering, { submit: never, query: never });
+      if (how === 'hang') return;
       // A new session makes the validators count the runs of the last one as lost.
       const other = this.shared.node({ id: tools.self } as never).client;
       void other.submit({ kind: 'journal.attend', session: [tools.epoch + 1, 0], leaseMs: 100, serves: [] });
@@ -43,14 +47,14 @@ export class Scene {
     await settle();
   }
 
-  kill(): void {
-    if (this.isAlive) this.#kill();
+  kill(how: Death = 'exit'): void {
+    if (this.isAlive) this.#kill(how);
     this.isAlive = false;
   }
 
   /** Kills the process from inside its code. */
-  crash(): Promise<never> {
-    this.kill();
+  crash(how?: Death): Promise<never> {
+    this.kill(how);
     return new Promise(() => undefined);
   }
 
