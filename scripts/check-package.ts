@@ -69,7 +69,7 @@ function patchedLibp2p(): string {
   return pack(copy);
 }
 
-/** The optional peers. Each accepts any version, so that Quorate installs beside a framework that it is not used with. */
+/** The optional peers. */
 const frameworks = Object.keys(manifest.peerDependenciesMeta);
 /** The packages that Quorate shares with the application, each in the lowest version that it accepts. */
 const shared = Object.entries(manifest.peerDependencies)

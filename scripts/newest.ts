@@ -1,12 +1,14 @@
 /**
  * `npm run newest [-- CHECKS]` runs `npm test` with the newest versions that the ranges in package.json allow, and
- * `npm run lowest` with the lowest of `dependencies`. Both work on a copy, so the versions installed here stay.
+ * `npm run lowest` with the lowest of `dependencies` and of the frameworks among the peers. Both work on a copy, so the
+ * versions installed here stay.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
+import { boundsOf } from './ranges.ts';
 
 const root = join(import.meta.dirname, '..');
 const leftOut = ['.git', 'dist', 'node_modules', 'package-lock.json'];
@@ -22,7 +24,12 @@ try {
     const lowest = Object.entries(manifest.dependencies).map(([name, range]) => [name, range.replace(/^[~^]/, '')]);
     // The SDK that the tests use needs the newest API. `npm run check:package` has the lowest.
     const dependencies = { ...Object.fromEntries(lowest), '@opentelemetry/api': '1' };
-    const pinned = { ...manifest, dependencies };
+    const peers = Object.entries(manifest.peerDependencies).filter(([name]) => name in manifest.peerDependenciesMeta);
+    const frameworks = Object.fromEntries(peers.map(([name, range]) => [name, boundsOf(range).lowest]));
+    const devDependencies = { ...manifest.devDependencies, ...frameworks };
+    // Other packages of the tests would bring newer copies of their own.
+    const overrides = { ...manifest.overrides, ...Object.fromEntries(peers.map(([name]) => [name, `$${name}`])) };
+    const pinned = { ...manifest, dependencies, devDependencies, overrides };
     writeFileSync(join(copy, 'package.json'), `${JSON.stringify(pinned, null, 2)}\n`);
   }
   npm('install', '--no-audit', '--no-fund');
