@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { QuorateError } from '../../../src/base/errors.ts';
 import { nonceBytes } from '../../../src/p2p/libp2p/opening.ts';
@@ -65,6 +66,8 @@ async function cutEverywhere(transport: 'TCP' | 'WebSocket', of: Cut['of'], keye
   let cuts = 0;
   for (let outcome = ''; outcome !== 'met'; cuts++) {
     cut.bytes = (stride === 1 ? undefined : first[cuts]) ?? cut.bytes + stride;
+    // A node takes 50 connections a second from one address.
+    if (cuts > 200) await sleep(20);
     cut.how = cuts % 3 === 2 ? 'resetAndDestroy' : 'end';
     outcome = await outcomeOf(other.network.connect(address, patient));
     expect(outcome, `after ${cut.bytes} bytes`).toMatch(brokenOnly);
