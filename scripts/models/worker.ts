@@ -1,5 +1,6 @@
 /** A process that defines one workflow for each framework. Each sums up some documents, with one streamed call for each. */
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
 import { ChatOpenAI } from '@langchain/openai';
@@ -16,6 +17,12 @@ const apiKey = 'none';
 /** Enough for a server that restarts on a busy machine. */
 const maxRetries = 5;
 
+const send = globalThis.fetch;
+globalThis.fetch = async (input, init) => {
+  const { origin } = new URL(input instanceof Request ? input.url : input);
+  assert.equal(origin, new URL(baseURL).origin, `A framework asked for ${origin}. Only the model server may be asked.`);
+  return send(input, init);
+};
 setTracingDisabled(true);
 process.on('disconnect', () => process.exit());
 const mesh = await createMesh({ mode: 'cluster', mesh: meshName, logLevel: 'error' });
@@ -64,7 +71,6 @@ const chat = new ChatOpenAI({
   apiKey,
   configuration: { baseURL },
   useResponsesApi: false,
-  streaming: true,
   maxRetries,
 });
 const checkpointer = new MeshSaver(mesh);
@@ -73,8 +79,13 @@ mesh.workflows.define('langgraph', (flow, documents: string[]) => {
   const graph = new StateGraph(MessagesAnnotation)
     .addNode('model', async ({ messages: { length: at } }) => {
       const label = labelOf(flow.id, at + 1);
-      const callbacks = [{ handleLLMNewToken: (piece: string) => piece !== '' && process.send?.(label) }];
-      return { messages: [await chat.invoke(promptOf(label, documents[at] ?? ''), { callbacks })] };
+      // With `streaming: true`, `invoke` would download a tokenizer to count the tokens. `stream` does not.
+      const chunks = await chat.stream(promptOf(label, documents[at] ?? ''));
+      const content = await read(
+        label,
+        Readable.from(chunks).map(({ text }) => text),
+      );
+      return { messages: [{ role: 'assistant', content }] };
     })
     .addEdge(START, 'model')
     .addConditionalEdges('model', ({ messages }) => (messages.length < documents.length ? 'model' : '__end__'))
