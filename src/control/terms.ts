@@ -6,6 +6,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { jsonFault } from './json-faults.ts';
+import { readValue } from './json-form.ts';
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
 
@@ -75,6 +76,7 @@ function addTerm(criteria: Record<string, unknown>, path: readonly string[], ope
 }
 
 function parseValue(typed: string): Value {
+  if (/^-?[1-9]\d*$/.test(typed)) return readValue(typed);
   if (/^-?\d+(\.\d+)?([eE][+-]?\d+)?$/.test(typed)) return Number(typed);
   if (typed === 'true' || typed === 'false') return typed === 'true';
   return typed === 'null' ? null : typed;
@@ -82,7 +84,7 @@ function parseValue(typed: string): Value {
 
 function parseJson(text: string): Criteria {
   try {
-    return JSON.parse(text) as Criteria;
+    return readValue(text) as Criteria;
   } catch (cause) {
     const fault = jsonFault(text);
     if (fault === undefined) throw cause;

@@ -243,3 +243,23 @@ describe('tasks add --lines', () => {
     await expect(Array.fromAsync(decodeLines(endless, 'it', 1_000))).rejects.toThrow('Line 2 of it has over 1000');
   });
 });
+
+describe('values that JSON lacks', () => {
+  const value = { bytes: Uint8Array.of(1), id: 5n, map: new Map([[1, 2]]), at: new Date(0), most: Infinity };
+
+  it('are read as they are printed', async () => {
+    const map = mesh.coordination.map('copies');
+    await map.set('first', { ...value, lookalike: { $date: 'tomorrow' } });
+    const { out } = await run('map', 'get', 'copies', 'first', '--json');
+    await run('map', 'set', 'copies', 'second', JSON.stringify(JSON.parse(out).value));
+    expect((await map.get('second'))?.value).toEqual((await map.get('first'))?.value);
+  });
+
+  it('keep all digits in each line, and a broken tag names its line', async () => {
+    const queue = newQueue();
+    const lines = '{"id":1234567890123456789}\n{"$date":"2026-02-30T00:00Z"}\n';
+    const { err } = await piped(lines, 'tasks', 'add', queue, '--lines', '-', '--key', 'k');
+    expect(err).toContain('Line 2 was refused: "$date" must hold');
+    expect(await tasksOf(queue)).toEqual({ 'k-1': { id: 1234567890123456789n } });
+  });
+});

@@ -14,7 +14,7 @@ describe('values as JSON', () => {
     expect(JSON.parse(toJson(value))).toEqual({
       big: { $bigint: '1180591620717411303424' },
       bytes: { $bytes: 'AQL/' },
-      at: '1970-01-01T00:00:00.000Z',
+      at: { $date: '1970-01-01T00:00:00.000Z' },
       map: { $map: [['a', { $bigint: '1' }]] },
       list: [null, true, 'x'],
     });
@@ -31,7 +31,7 @@ describe('JSON on a terminal', () => {
   });
 
   it('has null for a date that is not valid', () => {
-    expect(toJson({ at: new Date(Number.NaN) })).toBe('{"at":null}');
+    expect(toJson({ at: new Date(Number.NaN) })).toBe('{"at":{"$date":null}}');
   });
 });
 

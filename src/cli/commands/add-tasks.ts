@@ -8,6 +8,7 @@ import type { ControlClient } from '../../control/client.ts';
 import { argument, json as jsonOrText, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { jsonFault } from '../../control/json-faults.ts';
+import { readValue } from '../../control/json-form.ts';
 import type { Operation } from '../../control/operation.ts';
 import { quote } from '../../control/shell/join-line.ts';
 import { readable } from '../../control/shell/readable.ts';
@@ -60,6 +61,9 @@ export function addTasks(operation: Operation): CliCommand {
 }
 
 const refused = (why: string): QuorateError => new QuorateError('INVALID_ARGUMENT', why);
+
+const refusedLine = (line: number, { code, message, data }: QuorateError): QuorateError =>
+  new QuorateError(code, `Line ${line} was refused: ${message}`, { ...data, line });
 
 interface Asked {
   readonly queue: string;
@@ -117,9 +121,10 @@ async function* batchesOf(
       number += 1;
       if (number < fromLine || line.trim() === '') continue;
       try {
-        batch.push({ number, input: JSON.parse(line) as Value });
+        batch.push({ number, input: readValue(line) });
       } catch (error) {
         if (batch.length > 0) yield batch;
+        if (isQuorateError(error)) throw refusedLine(number, error);
         const { column = 1, cause = messageOf(error), near = '' } = jsonFault(line) ?? {};
         const message = `Line ${number} of ${source} is not valid JSON at column ${column}: ${cause}.\nNear: ${near}\nEach line must be one whole JSON value.`;
         throw new QuorateError('INVALID_ARGUMENT', message, { line: number, column });
@@ -168,10 +173,7 @@ class Adding {
       }
       if (batch.length === 1) {
         this.#unknownUntil = undefined;
-        throw new QuorateError(error.code, `Line ${first} was refused: ${error.message}`, {
-          ...error.data,
-          line: first,
-        });
+        throw refusedLine(first, error);
       }
       // A part of the batch may have been added. Halving it finds the line that is refused, and adds all before it.
       this.#unknownUntil ??= last;

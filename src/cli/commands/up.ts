@@ -153,7 +153,7 @@ type Report = <Facts extends object>(event: string, facts: Facts, describe: (fac
 function reporter(terminal: Terminal, json: boolean): Report {
   return (event, facts, describe) => {
     const at = new Date();
-    if (json) terminal.out(`${toJson({ at, event, ...facts })}\n`);
+    if (json) terminal.out(`${toJson({ at: at.toISOString(), event, ...facts })}\n`);
     else terminal.out(`${paint.dim(at.toLocaleTimeString())} ${describe(readable(facts))}\n`);
   };
 }
@@ -369,7 +369,7 @@ function announce(
       http: http?.url,
       httpTokenIn: http?.tokenIn,
     };
-    terminal.out(`${toJson({ at: new Date(), event: 'ready', ...facts })}\n`);
+    terminal.out(`${toJson({ at: new Date().toISOString(), event: 'ready', ...facts })}\n`);
     return;
   }
   const row = (what: string, text: string): void => terminal.out(`  ${paint.dim(what.padEnd(10))} ${text}\n`);

@@ -39,8 +39,11 @@ export function newLeaseId(node: string, of: Subject): string {
   return [node, ...parts.map((part) => part.toString('base64url'))].join('.');
 }
 
+/** Room for the longest names. The JSON inside an id is not counted with that of its request. */
+const maxIdLength = 65_536;
+
 export function readLeaseId(lease: string): Subject & { readonly node: string } {
-  const [node = '', , encoded = ''] = lease.split('.');
+  const [node = '', , encoded = ''] = lease.length > maxIdLength ? [] : lease.split('.');
   const read = v.safeParse(v.pipe(v.string(), v.parseJson(), subject), Buffer.from(encoded, 'base64url').toString());
   if (read.success) return { ...read.output, node };
   throw new QuorateError(

@@ -1,19 +1,13 @@
 /** Operations on shared counters and maps. */
-import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, json, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
+import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, table } from '../text.ts';
 import { collect, limit, omitted } from './listing.ts';
 
-const map = overHttp(argument('<map>', 'the name of the map', text), {
-  schema: v.pipe(
-    text.schema,
-    v.check((name) => !name.startsWith('quorate/'), "must not begin with 'quorate/': those maps are the mesh's own"),
-  ),
-});
+const map = argument('<map>', 'the name of the map', text);
 const key = argument('<key>', 'the key of the entry', text);
 const timeoutMs = timeout();
 const ifVersion = option(

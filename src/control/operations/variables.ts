@@ -3,6 +3,7 @@
  * defined makes the node adopt the other nodes' definition, until it is withdrawn or the node stops.
  */
 
+import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -36,8 +37,19 @@ const atOnce = 100;
 
 const name = argument('<name>', 'the name of the variable', text);
 
+/** Far more than the largest value of a variable takes as JSON. */
+const maxWord = 256 * 1024;
+
 /** The command line sends its word, because only the kind of the variable says whether `1` is a number or a choice. */
-const valueOrWord: Kind<Exclude<Value, undefined>> = { ...json, parse: text.parse, piped: (all) => all.trim() };
+const valueOrWord: Kind<Exclude<Value, undefined>> = {
+  // The node parses the word, whose values were not counted with those of the request.
+  schema: v.pipe(
+    json.schema,
+    v.check((given) => typeof given !== 'string' || given.length <= maxWord, `must have ${maxWord} characters at most`),
+  ),
+  parse: text.parse,
+  piped: (all) => all.trim(),
+};
 
 const writing = {
   timeoutMs: timeout(),

@@ -44,6 +44,7 @@ export const watch = operation({
       for (const off of offs) off();
     }
   },
+  json: (event) => [{ ...event, at: new Date(event.at).toISOString() }],
   text: (event, { nameOf }) =>
     `${paint.dim(new Date(event.at).toLocaleTimeString())} ${describeEvent(event, nameOf)}\n`,
 });

@@ -4,7 +4,8 @@ import { AGENT_CARD_PATH, AgentCard } from '@a2a-js/sdk';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Criteria, Mesh } from '../../index.ts';
-import { hasToken, readText } from '../web/requests.ts';
+import { HeapShare } from '../web/heap-share.ts';
+import { hasToken, readJsonText } from '../web/requests.ts';
 import { answerCall, refusal } from './bindings.ts';
 import { cardOf, type ServedAgent, targetOf } from './card.ts';
 import { Jobs } from './jobs.ts';
@@ -65,7 +66,9 @@ class A2aServer {
     } catch (error) {
       over.abort();
       if (isQuorateError(error, 'PAYLOAD_TOO_LARGE')) return refusal(413, error.message);
-      if (isQuorateError(error, 'INVALID_ARGUMENT') || error instanceof URIError) return refusal(400, error.message);
+      if (isQuorateError(error, 'RATE_LIMITED')) return refusal(503, error.message, { 'retry-after': '1' });
+      const isInvalid = isQuorateError(error, 'INVALID_ARGUMENT') || isQuorateError(error, 'UNSUPPORTED_VALUE');
+      if (isInvalid || error instanceof URIError) return refusal(400, messageOf(error));
       return refusal(503, messageOf(error));
     }
   }
@@ -97,7 +100,12 @@ class A2aServer {
     this.#open.add(over);
     over.signal.addEventListener('abort', () => this.#open.delete(over));
     request.signal.addEventListener('abort', () => over.abort());
-    const body = await untilAborted(readText(request, maxBodyBytes), AbortSignal.timeout(60_000));
+    const share = new HeapShare();
+    over.signal.addEventListener('abort', () => share.release());
+    const body = await untilAborted(
+      readJsonText(request, { maxBytes: maxBodyBytes, share }),
+      AbortSignal.timeout(60_000),
+    );
     return answerCall({
       request,
       path,

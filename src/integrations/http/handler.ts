@@ -4,6 +4,7 @@ import { realClock } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
+import { writeValue } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
 import type { Mesh } from '../../index.ts';
 import { hasToken, readText } from '../web/requests.ts';
@@ -12,15 +13,14 @@ import { Limits, type Place } from './limits.ts';
 import { type HttpOptions, type Settings, settingsOf } from './options.ts';
 import { type Problem, problemOf, problemResponse, refusal } from './problems.ts';
 import { type Replies, singleResponse, streamedResponse } from './replies.ts';
-import { checkMethod, inputOfBody, inputOfQuery, operationAt, withFields } from './routes.ts';
-import { writeValue } from './values.ts';
+import { checkMethod, inputOfBody, inputOfQuery, operationAt, splitPath, withFields } from './routes.ts';
 
 /**
- * Returns a `fetch` handler that serves the mesh below `/v1/`, after any prefix. `GET /v1/openapi.json` describes all
+ * Returns a `fetch` handler that serves the mesh below `/v1/`, after `prefix`. `GET /v1/openapi.json` describes all
  * routes. Throws `INVALID_ARGUMENT` for invalid options. The handler itself never rejects.
  *
  * @example
- * const answer = httpHandler(mesh, { token });
+ * const answer = httpHandler(mesh, { token, prefix: '/mesh' });
  * app.all('/mesh/*', (context) => answer(context.req.raw));
  */
 export function httpHandler<Custom, Services>(
@@ -75,7 +75,8 @@ class Api {
       throw refusal(401, 'NOT_PERMITTED', 'Send the token of this API: Authorization: Bearer …', { reason: 'token' });
     }
     const url = new URL(request.url);
-    const [, prefix = '', path = ''] = /^(.*)\/v1\/(.*?)\/?$/.exec(url.pathname) ?? [];
+    const { prefix, path } = splitPath(url.pathname, this.#settings.prefix);
+    if (/[^/]\/$/.test(path)) return withoutSlash(url);
     const place = this.#limits.enter();
     let operation: Operation | undefined;
     const describe = (error: unknown): Problem =>
@@ -101,10 +102,11 @@ class Api {
     if (request.method === 'POST' && url.search !== '') {
       throw refusal(400, 'INVALID_ARGUMENT', 'A POST takes its fields as a JSON body, and no query.');
     }
+    const { share, take: onBytes } = place;
     const input =
       request.method === 'GET'
         ? inputOfQuery(operation, url.searchParams)
-        : inputOfBody(operation, await readText(request, maxBodyBytes, place.take));
+        : inputOfBody(operation, await readText(request, { maxBytes: maxBodyBytes, share, onBytes }), share);
     if (!operation.isStreamed && Number(input['timeoutMs']) > maxWaitMs) {
       const why = `must be at most ${maxWaitMs}`;
       throw refusal(400, 'INVALID_ARGUMENT', `timeoutMs ${why}. To wait longer, ask again.`, {
@@ -193,6 +195,14 @@ class Api {
     this.#keys.set(isOfZone, keys);
     return keys;
   }
+}
+
+/**
+ * A route has one spelling, so that a proxy's rule for it cannot be passed by another. The address is relative, because
+ * the proxy may have removed a prefix.
+ */
+function withoutSlash({ pathname, search }: URL): Response {
+  return new Response(null, { status: 308, headers: { location: `../${pathname.split('/').at(-2)}${search}` } });
 }
 
 interface Asked {

@@ -7,12 +7,12 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isFields, tagged } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
 import type { Lock, Mesh, StrongMap } from '../../index.ts';
 import type { Settings } from './options.ts';
 import { type Problem, Refusal, refusal } from './problems.ts';
 import type { Replies, Reply } from './replies.ts';
-import { isFields, tagged } from './values.ts';
 
 interface KeyRecord {
   /** The hash of the operation and its input. */

@@ -1,11 +1,13 @@
 /** Bounds what the clients of one handler make it do at once. */
 import { realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
+import { HeapShare } from '../web/heap-share.ts';
 import type { Settings } from './options.ts';
 import { type Refusal, refusal } from './problems.ts';
 
 /** The share of one request. */
 export interface Place {
+  readonly share: HeapShare;
   /** Counts a part of the body, or throws the refusal. */
   take(bytes: number): void;
   /** Idempotent. */
@@ -38,6 +40,7 @@ export class Limits {
     }
     let held = 0;
     const place: Place = {
+      share: new HeapShare(),
       take: (bytes) => {
         if (this.#bytes + bytes > 4 * maxBodyBytes) throw busy('Too many large bodies are in progress', 'maxBodyBytes');
         this.#bytes += bytes;
@@ -45,6 +48,7 @@ export class Limits {
       },
       leave: () => {
         if (this.#places.delete(place)) this.#bytes -= held;
+        place.share.release();
       },
     };
     this.#places.add(place);

@@ -3,11 +3,11 @@ import { type ConversionConfig, toJsonSchema } from '@valibot/to-json-schema';
 import * as v from 'valibot';
 import { version } from '../../base/version.ts';
 import type { Field } from '../../control/field.ts';
+import { isFields } from '../../control/json-form.ts';
 import type { Operation } from '../../control/operation.ts';
 import { named, text, thrown, whole } from '../../control/replies.ts';
 import { statuses } from './problems.ts';
 import { servedRoutes, withFields } from './routes.ts';
-import { isFields } from './values.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -119,7 +119,7 @@ function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
     required: fields.filter(({ required }) => required).map(({ name }) => name),
     additionalProperties: false,
   };
-  const requestBody = { required: true, content: { 'application/json': { schema: body } } };
+  const requestBody = { required: body.required.length > 0, content: { 'application/json': { schema: body } } };
   const post = { operationId, ...shared, parameters: headers, requestBody };
   if (!isReading) return { post };
   const query = fields.map(({ schema, ...field }) =>
@@ -127,7 +127,9 @@ function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
       ? { ...field, in: 'query', content: { 'application/json': { schema } } }
       : { ...field, in: 'query', schema },
   );
-  return { get: { operationId: `${operationId}ByQuery`, ...shared, parameters: [...query, ...headers] }, post };
+  const responses = { ...shared.responses, 431: { description: 'The address is too long. Send a POST.' } };
+  const get = { operationId: `${operationId}ByQuery`, ...shared, responses, parameters: [...query, ...headers] };
+  return { get, post };
 }
 
 const helpOf = ({ usage, help }: Field, operation: Operation): string =>

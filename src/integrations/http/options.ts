@@ -7,6 +7,11 @@ import { milliseconds, wholeFrom } from '../../control/field.ts';
 export interface HttpOptions {
   /** The secret that every request must send as `Authorization: Bearer …`. It has at least 16 characters. */
   readonly token: string;
+  /**
+   * What stands before `/v1/` in the paths that the handler gets, such as `/mesh`, or `''`. Each route then has only one
+   * path. Default: any prefix.
+   */
+  readonly prefix?: string | undefined;
   /** Whether clients may also administer the mesh, for example change its validators. Default false. */
   readonly admin?: boolean | undefined;
   /** The origins whose pages may use the API, such as `https://app.example`. Default: none. */
@@ -27,15 +32,18 @@ export interface HttpOptions {
   readonly onError?: ((error: Error) => void) | undefined;
 }
 
-export type Settings = { readonly [Name in keyof HttpOptions]-?: Exclude<HttpOptions[Name], undefined> };
+type Filled = { readonly [Name in keyof HttpOptions]-?: Exclude<HttpOptions[Name], undefined> };
+export type Settings = Omit<Filled, 'prefix'> & Pick<HttpOptions, 'prefix'>;
 
 const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
+const aPrefix = "must be a path such as /mesh, without a slash at its end, or ''";
 const anOrigin = 'must be origins such as https://app.example, without a path';
 const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional(wholeFrom(1).schema, fallback);
 const warn: Settings['onError'] = (error) => process.emitWarning(error);
 
 const entries = {
   token: v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret)),
+  prefix: v.optional(v.pipe(v.string(aPrefix), v.regex(/^(\/[^/?#\s]+)*$/, aPrefix))),
   admin: v.optional(v.boolean('must be true or false'), false),
   origins: v.optional(
     v.array(

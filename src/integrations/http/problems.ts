@@ -1,7 +1,7 @@
 /** Errors as problem details (RFC 9457), with our codes. */
 import { type ErrorCode, type ErrorData, isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { describeThrown, type Thrown } from '../../base/thrown.ts';
-import { writeValue } from './values.ts';
+import { writeValue } from '../../control/json-form.ts';
 
 export interface Problem {
   readonly type: string;

@@ -1,8 +1,8 @@
 /** Sends the replies of an operation: one as JSON, or several as lines of JSON or as server-sent events. */
 import { realClock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
+import { writeValue } from '../../control/json-form.ts';
 import type { Problem } from './problems.ts';
-import { writeValue } from './values.ts';
 
 export interface Reply {
   /** Absent if the operation returned nothing. */
@@ -14,7 +14,8 @@ export type Replies = AsyncGenerator<Reply, void>;
 export async function singleResponse(replies: Replies): Promise<Response> {
   const [reply] = await Array.fromAsync(replies);
   if (reply?.json === undefined) return new Response(null, { status: 204 });
-  return new Response(reply.json, { headers: { 'content-type': 'application/json' } });
+  // As bytes, a reply that its client is slow to read takes no heap.
+  return new Response(Buffer.from(reply.json), { headers: { 'content-type': 'application/json' } });
 }
 
 interface Format {

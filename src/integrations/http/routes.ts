@@ -3,10 +3,13 @@ import * as v from 'valibot';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Field } from '../../control/field.ts';
+import { withoutInternals } from '../../control/internal-names.ts';
+import { jsonFault } from '../../control/json-faults.ts';
+import { isFields, readValue } from '../../control/json-form.ts';
 import { checkInput, type Fields, type Input, type Operation } from '../../control/operation.ts';
 import { operationsByHeading } from '../../control/operations.ts';
+import type { HeapShare } from '../web/heap-share.ts';
 import { refusal } from './problems.ts';
-import { isFields, readValue } from './values.ts';
 
 const forHttp = (operation: Operation): Operation => ({
   ...operation,
@@ -20,11 +23,27 @@ const routes: ReadonlyMap<string, Operation> = new Map(
   Object.values(operationsByHeading)
     .flat()
     .filter(({ audience }) => audience !== 'local')
-    .map((operation) => [(operation.route ?? operation.name).replaceAll(' ', '/'), forHttp(operation)]),
+    .map((operation) => [
+      (operation.route ?? operation.name).replaceAll(' ', '/'),
+      withoutInternals(forHttp(operation)),
+    ]),
 );
 
 export const servedRoutes = (admin: boolean): (readonly [path: string, operation: Operation])[] =>
   [...routes].filter(([, { audience }]) => admin || audience === 'applications');
+
+const firstWords = new Set([...routes.keys(), 'openapi.json'].map((path) => path.split('/')[0]));
+
+/**
+ * Splits a path at its `/v1/`. Without a known prefix, that is the first one where a route begins, so whatever a client
+ * appends to a route never selects another.
+ */
+export function splitPath(pathname: string, known: string | undefined): { prefix: string; path: string } {
+  const starts = [...pathname.matchAll(/\/v1(?=\/([^/]*))/g)];
+  const start = starts.find(([, word]) => firstWords.has(word)) ?? starts[0];
+  const prefix = known ?? pathname.slice(0, start?.index);
+  return { prefix, path: pathname.startsWith(`${prefix}/v1/`) ? pathname.slice(`${prefix}/v1/`.length) : '' };
+}
 
 /** Returns the operation of a request, or throws the refusal. */
 export function operationAt(path: string, method: string, admin: boolean): Operation {
@@ -52,10 +71,38 @@ export function checkMethod(method: string, allowed: readonly string[]): void {
 const fieldOf = ({ input }: Operation, name: string): Field | undefined =>
   Object.hasOwn(input, name) ? input[name] : undefined;
 
-/** Reads a JSON body. Throws `INVALID_ARGUMENT`. */
-export function inputOfBody(operation: Operation, text: string): Input<Fields> {
-  const body = text.trim() === '' ? {} : readValue(text);
+function parsed(text: string, share: HeapShare): unknown {
+  try {
+    return readValue(text, (bytes) => share.take(bytes));
+  } catch (error) {
+    const fault = error instanceof SyntaxError ? jsonFault(text) : undefined;
+    if (fault === undefined) throw error;
+    const { line, column, cause } = fault;
+    const detail = `The request is not valid JSON at line ${line}, column ${column}: ${cause}.`;
+    throw refusal(400, 'INVALID_ARGUMENT', detail, { line, column });
+  }
+}
+
+/** Reports whether a field takes any value of the application. */
+function isValue(field: Field | undefined): boolean {
+  const { type, wrapped } = (field?.schema ?? {}) as { readonly type?: string; readonly wrapped?: v.GenericSchema };
+  return (wrapped?.type ?? type) === 'any';
+}
+
+/** An item of a field that is not a value, such as the key of a task to cancel, may become a command or a complaint. */
+const itemBytes = 4_096;
+const itemsIn = (part: unknown): number =>
+  typeof part !== 'object' || part === null || part instanceof Uint8Array
+    ? 0
+    : Object.values(part).reduce((sum: number, item) => sum + 1 + itemsIn(item), 0);
+
+/** Reads a JSON body. Throws `INVALID_ARGUMENT`, and if it is too large as `readValue` and `share` do. */
+export function inputOfBody(operation: Operation, text: string, share: HeapShare): Input<Fields> {
+  const body = text.trim() === '' ? {} : parsed(text, share);
   if (!isFields(body)) throw refusal(400, 'INVALID_ARGUMENT', 'The body must be a JSON object with the fields.');
+  for (const [name, value] of Object.entries(body)) {
+    if (!isValue(fieldOf(operation, name))) share.take(itemBytes * itemsIn(value));
+  }
   // Many languages write null for a field that is not set.
   const isUnset = ([name, value]: [string, unknown]): boolean =>
     value === null && !v.is(fieldOf(operation, name)?.schema ?? v.null(), null);
@@ -82,7 +129,8 @@ function jsonIn(text: string): unknown {
   try {
     return readValue(text);
   } catch (error) {
-    if (isQuorateError(error, 'INVALID_ARGUMENT')) return text; // The schema then says what the field takes.
+    // The schema then says what the field takes.
+    if (error instanceof SyntaxError || isQuorateError(error, 'INVALID_ARGUMENT')) return text;
     throw error;
   }
 }

@@ -13,7 +13,7 @@ const variable = 'QUORATE_HTTP_TOKEN';
 /** Twice the requests that may be in progress, so that those beyond get their 429. */
 const maxConnections = 2_048;
 
-interface ApiOptions extends Omit<HttpOptions, 'token'> {
+interface ApiOptions extends Omit<HttpOptions, 'token' | 'prefix'> {
   readonly tokenFile: string | undefined;
   /** What standard input had, if the file is `-`. */
   readonly piped?: string | undefined;
@@ -23,7 +23,7 @@ export function apiSite(at: Place, mesh: Mesh, { tokenFile: given, piped, ...opt
   const fromEnvironment = process.env[variable]?.trim() ?? '';
   const tokenFile = given ?? (fromEnvironment === '' ? ownTokenFile(mesh.status().dataDir) : undefined);
   const token = piped?.trim() ?? (tokenFile === undefined ? fromEnvironment : readToken(tokenFile));
-  const answer = httpHandler(mesh, { ...options, token });
+  const answer = httpHandler(mesh, { ...options, token, prefix: '' });
   const api = { path: '/v1', tokenIn: piped === undefined ? (tokenFile ?? `$${variable}`) : 'standard input' };
   return { at, api, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };
 }

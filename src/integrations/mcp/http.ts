@@ -7,12 +7,12 @@
 import { createMcpHandler, type McpServer } from '@modelcontextprotocol/server';
 import * as v from 'valibot';
 import type { ControlServer } from '../../admin.ts';
-import { parseMessage } from '../../control/json.ts';
 import { answerHook } from '../repo/hook.ts';
 import { Checkout } from '../sessions/checkout.ts';
 import type { Session } from '../sessions/session.ts';
 import { Sessions, type SessionsOptions } from '../sessions/sessions.ts';
 import { type Answer, type Route, serveWeb, type WebServer } from '../web/server.ts';
+import { plainJsonIn } from './lenient.ts';
 import { named, OpenCalls } from './open-calls.ts';
 import { mcpServer } from './server.ts';
 
@@ -41,19 +41,19 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     const { agent, root } = callerOf(request);
     if (agent === undefined) return nameless();
     const text = await request.text();
-    const body = parseMessage(text)?.value;
+    const body = plainJsonIn(text);
     const session = sessions.of(agent, callerIn(agent, body, sessions))?.session;
     if (session === undefined) return new Response('Too many sessions.', { status: 503 });
     if (root !== undefined) session.checkout ??= new Checkout(root);
     const signal = calls.signalOf(request, body);
     const whole = new Request(request, { signal, ...(text !== '' && { body: text }) });
     const authInfo = { token: '', clientId: agent, scopes: [], extra: { session } };
-    return named(await handler.fetch(whole, { authInfo }), body);
+    return named(await handler.fetch(whole, { authInfo, parsedBody: body }), body);
   };
   const answerToHook = async (request: Request): Promise<Response> => {
     const { agent, root, pid } = callerOf(request);
     if (agent === undefined) return nameless();
-    const body = parseMessage(await request.text())?.value;
+    const body = plainJsonIn(await request.text());
     const answer = root && (await answerHook({ agent, root, ...(pid && { pid }) }, body, sessions));
     return answer ? Response.json(answer) : new Response('This is not a valid hook request.', { status: 400 });
   };

@@ -5,7 +5,6 @@
  */
 import type { StandardSchemaWithJSON } from '@modelcontextprotocol/server';
 import * as z from 'zod';
-import { parseMessage } from '../../control/json.ts';
 
 export function lenient<Fields extends z.ZodRawShape>(
   fields: Fields,
@@ -27,5 +26,18 @@ export function lenient<Fields extends z.ZodRawShape>(
   };
 }
 
+/** No list of paths or voters is longer. The values inside a string were not counted with those of its request. */
+const maxConverted = 256 * 1024;
+
 const meant = (value: unknown): unknown =>
-  typeof value === 'string' ? (parseMessage(value)?.value ?? value) : (value ?? undefined);
+  typeof value === 'string' && value.length <= maxConverted ? (plainJsonIn(value) ?? value) : (value ?? undefined);
+
+/** Parses JSON of the protocol itself, in which tags mean nothing. Returns undefined if it is not JSON. */
+export function plainJsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}

@@ -26,6 +26,8 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
   const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
   server.places.most = maxConnections;
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
+  // Node.js would also ask for every body, even for one that the headers show to be too large.
+  server.on('checkContinue', (request, answer) => server.emit('request', request, answer));
 
   const waiting = new WeakMap<Socket, number>();
   const count = (socket: Socket, change: 1 | -1): number => {

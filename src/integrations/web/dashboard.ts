@@ -7,6 +7,7 @@ import * as v from 'valibot';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { toJson } from '../../control/json.ts';
+import { readValue } from '../../control/json-form.ts';
 import { ask, isReading } from '../../control/operations.ts';
 import type { Mesh } from '../../index.ts';
 import { pageFiles } from './page-files.ts';
@@ -80,7 +81,13 @@ async function answerTo(
   { facts, mayChange }: Pick<DashboardOptions, 'mayChange'> & { readonly facts: Facts },
   streams: { open: number },
 ): Promise<Response> {
-  const parsed = v.safeParse(request, await asked.json().catch(() => undefined));
+  const parsed = v.safeParse(
+    request,
+    await asked
+      .text()
+      .then(readValue)
+      .catch(() => undefined),
+  );
   if (asked.method !== 'POST' || !parsed.success) return refused(400, 'Send {"operation": …, "input": {…}}.');
   const { operation, input } = parsed.output;
   if (!mayChange && !isReading(operation)) {

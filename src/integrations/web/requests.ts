@@ -1,6 +1,9 @@
 /** What `fetch` handlers share: checking a bearer token, and reading a body of bounded size. */
+import { isAscii } from 'node:buffer';
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { messageOf, QuorateError } from '../../base/errors.ts';
+import { measureJson } from '../../control/json-size.ts';
+import type { HeapShare } from './heap-share.ts';
 
 /** Reports whether an `Authorization` header carries this bearer token. Compares in constant time. */
 export function hasToken(authorization: string | null | undefined, token: string): boolean {
@@ -9,16 +12,30 @@ export function hasToken(authorization: string | null | undefined, token: string
   return given !== undefined && timingSafeEqual(digest(given), digest(token));
 }
 
+export interface BodyLimits {
+  readonly maxBytes: number;
+  /** Is charged with the memory. The caller releases it when the request has ended. */
+  readonly share: HeapShare;
+  /** May throw to refuse the next part. */
+  onBytes?(bytes: number): void;
+}
+
 /**
  * Reads the body as text: UTF-8, or UTF-16 if a byte order mark says so. Throws `PAYLOAD_TOO_LARGE` as soon as it is
- * known to exceed `maxBytes`, and `INVALID_ARGUMENT` if it is not text. `onBytes` may throw to refuse the next part.
+ * known to be too large, `RATE_LIMITED` if other requests hold the memory, and `INVALID_ARGUMENT` if it is not text.
  */
-export async function readText(request: Request, maxBytes: number, onBytes?: (bytes: number) => void): Promise<string> {
+export async function readText(
+  request: Pick<Request, 'headers' | 'body'>,
+  { maxBytes, share, onBytes }: BodyLimits,
+): Promise<string> {
   const tooLarge = (): QuorateError =>
     new QuorateError('PAYLOAD_TOO_LARGE', `The request body is too large: the limit is ${maxBytes} bytes.`, {
       limit: maxBytes,
     });
-  if (Number(request.headers.get('content-length')) > maxBytes) throw tooLarge();
+  const announced = Number(request.headers.get('content-length')) || 0;
+  if (announced > maxBytes) throw tooLarge();
+  // Each character is held twice: in the text, and in a string that is parsed from it.
+  share.check(2 * announced);
   const chunks: Uint8Array[] = [];
   let size = 0;
   // Cancelling would make many servers close the connection before the refusal is sent.
@@ -26,9 +43,12 @@ export async function readText(request: Request, maxBytes: number, onBytes?: (by
     size += chunk.length;
     if (size > maxBytes) throw tooLarge();
     onBytes?.(chunk.length);
+    share.take(2 * chunk.length);
     chunks.push(chunk);
   }
   const bytes = Buffer.concat(chunks);
+  // One wide character makes V8 use two bytes for all.
+  if (!isAscii(bytes)) share.take(2 * size);
   try {
     return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8', { fatal: true }).decode(
       bytes,
@@ -37,4 +57,11 @@ export async function readText(request: Request, maxBytes: number, onBytes?: (by
     const message = `The request body is not text (${messageOf(cause)}). Send UTF-8, without compression.`;
     throw new QuorateError('INVALID_ARGUMENT', message, {}, { cause });
   }
+}
+
+/** Reads a body that the caller will parse as JSON, and charges its values too. Also throws like `measureJson`. */
+export async function readJsonText(request: Pick<Request, 'headers' | 'body'>, limits: BodyLimits): Promise<string> {
+  const text = await readText(request, limits);
+  limits.share.take(measureJson(text).memoryBytes);
+  return text;
 }

@@ -10,8 +10,10 @@ import { type AddressInfo, isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { messageOf, QuorateError } from '../../base/errors.ts';
-import { hasToken } from './requests.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { HeapShare } from './heap-share.ts';
+import { IncomingBody } from './incoming-body.ts';
+import { hasToken, readJsonText } from './requests.ts';
 
 /** Answers a request. Its `signal` aborts when the client goes away. */
 export type Answer = (request: Request) => Response | Promise<Response>;
@@ -36,7 +38,7 @@ export interface WebOptions {
   readonly routes: Readonly<Record<string, Route>>;
   /** The token that requests must send as `Authorization: Bearer …`. Default: no token is required. */
   readonly token?: string | undefined;
-  /** Default: 64 KiB. */
+  /** Default: 64 KiB. A body is text, and as JSON it must be within the limits of a value. */
   readonly maxBodyBytes?: number;
   /** Default 256. */
   readonly maxConnections?: number | undefined;
@@ -97,23 +99,53 @@ function reachableAs(host: string): string {
 }
 
 async function serve(options: WebOptions, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-  const response = await answer(options, incoming, outgoing);
-  const headers = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
-  outgoing.writeHead(response.status, { ...headers, ...Object.fromEntries(response.headers) });
+  const body = new IncomingBody(incoming, outgoing);
+  const response = await answer(options, body, incoming, outgoing);
+  const headers = {
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+    ...Object.fromEntries(response.headers),
+  };
+  if (!response.ok && !incoming.complete) {
+    // With its length, the refusal is whole before the response ends. Ending it could close the connection.
+    const refused = Buffer.from(await response.arrayBuffer());
+    outgoing.writeHead(response.status, { ...headers, 'content-length': refused.length }).write(refused);
+    await body.skip();
+    outgoing.end();
+    return;
+  }
+  await body.skip();
+  outgoing.writeHead(response.status, headers);
   if (response.body === null) outgoing.end();
   else await pipeline(Readable.fromWeb(response.body as Parameters<typeof Readable.fromWeb>[0]), outgoing);
 }
 
-async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: ServerResponse): Promise<Response> {
+/** How much is read of a body that is not wanted: of a stranger, and of a client with the token of the API. */
+const maxSkipped = { stranger: 512 * 1024, client: 512 * 1024 * 1024 };
+
+async function answer(
+  options: WebOptions,
+  body: IncomingBody,
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+): Promise<Response> {
   const { host = '127.0.0.1', routes, token, maxBodyBytes = 65_536 } = options;
-  const address = new URL((incoming.url ?? '/').replace(/^\/+/, '/'), 'http://localhost');
+  const target = (incoming.url ?? '/').replace(/^https?:\/\/[^/\\?#]*/i, '');
+  const address = new URL(`http://localhost/${target.replace(/^[/\\]+/, '')}`);
+  const plain = address.pathname.replace(/^\/+/, '/');
+  // A proxy may have judged `/a/../b` as a path below `/a/`. So it must see the plain path, in a request of its own.
+  if (/^\/\/|[\\#]|\/(\.|%2e){1,2}(\/|$)/i.test(target.replace(/\?.*/, '')))
+    return new Response(null, { status: 308, headers: { location: plain + address.search } });
   const route = routeTo(address.pathname, routes);
-  if (route?.guardsItself === true) return handOver(route, address, incoming, outgoing);
+  if (route?.guardsItself === true) {
+    const response = await route.answer(requestOf(address, body.stream, incoming, outgoing));
+    body.maxSkipped = response.status === 401 ? maxSkipped.stranger : maxSkipped.client;
+    return response;
+  }
   const { origin, authorization = '' } = incoming.headers;
-  const isFromBrowser = browserHeaders.some((name) => incoming.headers[name] !== undefined);
   const asked = incoming.headers.host;
   // Only HTTP/1.0 clients, such as some health checks, omit the `Host` header.
-  if (asked !== undefined && !isOwnName(asked, host, isFromBrowser))
+  if (asked !== undefined && !isOwnName(asked, host, isBrowser(incoming.headers)))
     return refusal(403, `The host name ${printableHost(asked)} is not allowed. Use an IP address.`);
   if (origin !== undefined && originHost(origin) !== asked)
     return refusal(403, 'Requests from pages of other origins are not allowed.');
@@ -121,34 +153,19 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
   }
   if (route === undefined) return refusal(404, `Not found. Available paths: ${Object.keys(routes).join(', ')}`);
-  const body = await bodyOf(incoming, maxBodyBytes);
-  if (body === undefined) return refusal(413, `The request body is too large: the limit is ${maxBodyBytes} bytes.`);
-  return route.answer(requestOf(address, body.length > 0 ? new Uint8Array(body) : null, incoming, outgoing));
-}
-
-/** How much is read of a body that its route has refused: of a stranger, and of a client with the token. */
-const maxSkipped = { stranger: 512 * 1024, client: 512 * 1024 * 1024 };
-
-async function handOver(
-  route: Route,
-  address: URL,
-  incoming: IncomingMessage,
-  outgoing: ServerResponse,
-): Promise<Response> {
-  const chunks = incoming[Symbol.asyncIterator]() as AsyncIterableIterator<Buffer>;
-  const hasBody = incoming.method !== 'GET' && incoming.method !== 'HEAD';
-  const response = await route.answer(
-    requestOf(address, hasBody ? ReadableStream.from(chunks) : null, incoming, outgoing),
-  );
-  // Many clients read the response only after they have sent everything.
-  let left = response.status === 401 ? maxSkipped.stranger : maxSkipped.client;
-  while (left > 0) {
-    const { done, value } = await chunks.next();
-    if (done) return response;
-    left -= value.length;
+  body.maxSkipped = 8 * maxBodyBytes;
+  const share = new HeapShare();
+  outgoing.once('close', () => share.release());
+  const request = requestOf(address, body.stream, incoming, outgoing);
+  if (request.body === null) return route.answer(request);
+  let text: string;
+  try {
+    text = await readJsonText(request, { maxBytes: maxBodyBytes, share });
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    return refusal(error.code === 'PAYLOAD_TOO_LARGE' ? 413 : error.code === 'RATE_LIMITED' ? 429 : 400, error.message);
   }
-  outgoing.setHeader('connection', 'close');
-  return response;
+  return route.answer(new Request(request, { body: Buffer.from(text) }));
 }
 
 const refusal = (status: number, text: string): Response => new Response(`${text}\n`, { status });
@@ -156,8 +173,14 @@ const refusal = (status: number, text: string): Response => new Response(`${text
 /** Sanitizes the client's `Host` header for use in a response. */
 const printableHost = (asked: string): string => asked.replace(/[^\w.:[\]-]/g, '').slice(0, 100) || 'in this request';
 
-/** Browsers send at least one of these. Without TLS it is often only the last one, which a page cannot remove. */
-const browserHeaders = ['origin', 'sec-fetch-site', 'accept-language'];
+/**
+ * Without TLS, a browser often sends only `Accept-Language`, which a page cannot remove. Node's `fetch` sends it too,
+ * but with `Sec-Fetch-Mode`. A page cannot add that, and a browser sends it only together with `Sec-Fetch-Site`.
+ */
+function isBrowser(headers: IncomingMessage['headers']): boolean {
+  const has = (name: string): boolean => headers[name] !== undefined;
+  return has('origin') || has('sec-fetch-site') || (has('accept-language') && !has('sec-fetch-mode'));
+}
 
 /**
  * Reports whether a `Host` header is acceptable. IP addresses, `localhost` and the listen host always are.
@@ -187,24 +210,9 @@ function routeTo(path: string, routes: WebOptions['routes']): Route | undefined 
   return longest === undefined ? undefined : routes[longest];
 }
 
-/**
- * Reads the body, and returns undefined if it is too long. Keeps reading past the limit, because clients read the
- * response only after they have sent everything. Closes the connection at eight times the limit.
- */
-async function bodyOf(incoming: IncomingMessage, maxBytes: number): Promise<Buffer | undefined> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of incoming as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size <= maxBytes) chunks.push(chunk);
-    if (size > 8 * maxBytes) incoming.socket.destroy();
-  }
-  return size <= maxBytes ? Buffer.concat(chunks) : undefined;
-}
-
 function requestOf(
   address: URL,
-  body: Uint8Array<ArrayBuffer> | ReadableStream | null,
+  body: ReadableStream | null,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Request {
@@ -215,7 +223,8 @@ function requestOf(
   });
   const pairs = Object.entries(headers).flatMap(([name, value]) => [value ?? []].flat().map((one) => [name, one]));
   return new Request(address, {
-    method,
+    // A `Request` cannot have this method. Its route must still refuse it, and say which ones it takes.
+    method: method === 'TRACE' ? 'UNSUPPORTED' : method,
     headers: pairs as [string, string][],
     signal: gone.signal,
     body,

@@ -1,8 +1,6 @@
-import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { httpHandler } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
-import { readValue, writeValue } from '../../../src/integrations/http/values.ts';
 import { apiOf, type Json, token } from './api.ts';
 
 let mesh: Mesh;
@@ -77,6 +75,74 @@ describe('access', () => {
   });
 });
 
+describe('paths', () => {
+  const statusAt = async (path: string, options = {}) => {
+    const headers = { authorization: `Bearer ${token}` };
+    const response = await httpHandler(mesh, { token, ...options })(new Request(`http://api${path}`, { headers }));
+    return response.headers.get('location') ?? response.status;
+  };
+
+  it('never reach another route from below one', async () => {
+    const { paths } = await json((await apiOf(mesh, { admin: true })).send('openapi.json'));
+    for (const prefix of ['', '/mesh', '/v1/mesh']) {
+      expect(await statusAt(`${prefix}/v1/agents/list`)).toBe(200);
+      for (const path of [...Object.keys(paths), '/v1/openapi.json']) {
+        expect([path, await statusAt(`${prefix}${path}/v1/agents/list`)]).toEqual([path, 404]);
+      }
+    }
+  });
+
+  it('have one spelling below a known prefix', async () => {
+    const at = (path: string) => statusAt(path, { prefix: '/mesh' });
+    expect(await at('/mesh/v1/agents/list')).toBe(200);
+    const others = ['/v1/agents/list', '/mesh/x/v1/agents/list', '/mesh/v1//agents/list', '/mesh/v1/agents%2Flist'];
+    for (const path of [...others, '/mesh/v1/Agents/list']) expect([path, await at(path)]).toEqual([path, 404]);
+    expect(await at('/mesh/v1/agents/list/?limit=1')).toBe('../list?limit=1');
+  });
+});
+
+describe("the mesh's own names", () => {
+  it('are refused in every field that names something', async () => {
+    const api = await apiOf(mesh, { admin: true });
+    const { paths } = await json(api.send('openapi.json'));
+    const naming = ['queue', 'map', 'name', 'agent', 'id', 'workflow', 'as'];
+    const samples: Json = { string: 'a', integer: 1, number: 1, array: ['a'], participants: [['a', 1]] };
+    let tried = 0;
+    for (const [path, { post }] of Object.entries<Json>(paths)) {
+      const { properties, required } = post.requestBody.content['application/json'].schema;
+      const valid = Object.fromEntries(
+        required.map((name: string) => [
+          name,
+          samples[name] ?? properties[name].enum?.[0] ?? samples[properties[name].type] ?? 1,
+        ]),
+      );
+      for (const field of naming.filter((name) => name in properties)) {
+        for (const name of ['quorate/alarms', 'zone/eu/quorate/http/keys', `outbox/${mesh.id}`]) {
+          const { body } = await api.ask(path.slice('/v1/'.length), { ...valid, [field]: name });
+          expect([path, body.data.fields]).toEqual([path, { [field]: expect.stringContaining("mesh's own") }]);
+          tried += 1;
+        }
+      }
+    }
+    expect(tried).toBeGreaterThan(200);
+    await api.ok('map/set', { map: 'outbox/mail', key: 'quorate/a', value: 'quorate/b' });
+    expect(await api.ok('map/list', { map: 'outbox/mail', prefix: 'quorate/' })).toHaveLength(1);
+  });
+
+  it('are not listed, and no criteria select them', async () => {
+    const api = await apiOf(mesh);
+    await mesh.registry.register('quorate/leases/a', () => 'reached');
+    await mesh.coordination.tasks('quorate/alarms').add({ input: 1 });
+    await mesh.coordination.lock('quorate/streams/a');
+    expect([await api.ok('tasks/list'), await api.ok('lock/list')]).toEqual([[], []]);
+    expect(await api.ok('agents/list', { limit: 1, order: 'id', desc: true })).toMatchObject([{ id: 'echo' }]);
+    for (const where of [{}, [], { id: ['echo', 'quorate/leases/a'] }, { id: { notIn: ['other'] } }]) {
+      expect(await api.ok('agents/call-all', { where })).toMatchObject([{ item: { agent: 'echo' } }, { type: 'end' }]);
+    }
+    expect((await api.ask('agents/call', { where: { id: 'quorate/leases/a' } })).body.code).toBe('NO_MATCH');
+  });
+});
+
 describe('input', () => {
   it.each([
     ['task/add', '{}', 404, "Did you mean 'tasks/add'?"],
@@ -116,16 +182,6 @@ describe('input', () => {
 });
 
 describe('values', () => {
-  it('come back as they were', () => {
-    const key = fc.oneof(fc.constantFrom('$bytes', '$date', '$object', '$map', '__proto__'), fc.string());
-    const number = fc.double().filter((one) => !Object.is(one, -0));
-    const values = [fc.string({ unit: 'binary' }), number, fc.bigInt(), fc.date(), fc.uint8Array(), fc.constant(null)];
-    const property = fc.property(fc.anything({ key, values, withMap: true }), (value) => {
-      expect(readValue(writeValue(value))).toEqual(value);
-    });
-    fc.assert(property, { seed: 1, numRuns: 500 });
-  });
-
   it('reach an agent with their types, and long integers with all digits', async () => {
     const api = await apiOf(mesh);
     const sent = '[{"$bytes":"aGk="},{"$date":"2026-01-01T01:00:00+01:00"},9007199254740993,{"$ref":"#"}]';

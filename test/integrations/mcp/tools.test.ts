@@ -57,6 +57,20 @@ it('are few, and say little', async () => {
   expect(JSON.stringify(tools).length / 4).toBeLessThan(1_000);
 });
 
+it("pass values in their JSON form, and keep away from the mesh's own agents", async () => {
+  const [agent, got] = [await sessionOf('ada'), [] as unknown[]];
+  await mesh.registry.register('echo', (message) => got.push(message) && message);
+  await mesh.registry.register('quorate/leases/a', () => 'reached');
+  const message = { id: { $bigint: '1234567890123456789' }, at: { $date: '1970-01-01T00:00:00.000Z' } };
+  const call = (sent: unknown, id = 'echo') => agent.use('call_agent', { agent: id, message: sent });
+  expect(await call(structuredClone(message))).toBe(JSON.stringify(message));
+  expect(await call({ $bytes: 'a' })).toContain('must hold base64');
+  expect(await call({ id: 2 ** 60 })).toContain('$bigint');
+  expect(got).toEqual([{ id: 1234567890123456789n, at: new Date(0) }]);
+  expect(await call(1, 'quorate/leases/a')).toContain("mesh's own");
+  expect(await agent.use('find_agents')).not.toContain('quorate/');
+});
+
 describe('tasks', () => {
   const todo = () => mesh.coordination.tasks('todo');
 

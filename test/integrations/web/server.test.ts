@@ -109,6 +109,41 @@ it('reads no more than it was told', async () => {
   expect(await ask({ path: '/echo/', method: 'POST', body: 'hello!' })).toMatch(/^413/);
 });
 
+it('is called by a private name with the fetch of Node.js, whose headers no page can send', async () => {
+  server = await serveWeb({ port: 0, routes });
+  const page = { host: 'node-1', 'accept-language': '*' };
+  expect(await ask({ headers: page })).toMatch(/^403/);
+  expect(await ask({ headers: { ...page, 'sec-fetch-mode': 'cors' } })).toBe('200 all');
+});
+
+it.each(['/echo/../open', '/echo/%2E%2e/open', '/echo\\..\\open', '//open', '/./open', '/x/..//open', '/open#/echo/'])(
+  'answers %s only with its plain path, which a proxy then sees',
+  async (path) => {
+    server = await serveWeb({ port: 0, routes });
+    const [response] = await once(request({ host: '127.0.0.1', port: server.port, path }).end(), 'response');
+    expect([response.statusCode, response.headers.location]).toEqual([308, '/open']);
+  },
+);
+
+it.each(['', 'Expect: 100-continue\r\n'])('refuses a body by its announced size, with %j', async (header) => {
+  server = await serveWeb({ port: 0, maxBodyBytes: 5, routes });
+  const socket = await stranger(`POST /echo/ HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n${header}\r\n`);
+  expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 413 .*content-length/s);
+});
+
+it('asks for a body that it wants', async () => {
+  server = await serveWeb({ port: 0, routes });
+  const headers = { expect: '100-continue', 'content-length': 5 };
+  const asking = request({ host: '127.0.0.1', port: server.port, path: '/echo/', method: 'POST', headers });
+  await once(asking, 'continue');
+  expect(await text((await once(asking.end('hello'), 'response'))[0])).toBe('/echo/ hello');
+});
+
+it('hands on no JSON that is deeper than a value can be', async () => {
+  server = await serveWeb({ port: 0, routes });
+  expect(await ask({ path: '/echo/', method: 'POST', body: '['.repeat(1_000) })).toMatch(/^400 .*64 levels/);
+});
+
 it('streams, and tells an answer that its client has gone', async () => {
   const { promise: gone, resolve } = Promise.withResolvers<void>();
   const stream = ({ signal }: Request): Response => {

@@ -1,9 +1,13 @@
 /** Tools that reach other agents of the mesh. */
 import * as z from 'zod';
+import { QuorateError } from '../../../base/errors.ts';
+import { maxDepth } from '../../../base/value.ts';
+import { isInternal, refuseInternal } from '../../../control/internal-names.ts';
 import { plainValue } from '../../../control/json.ts';
+import { untagged } from '../../../control/json-form.ts';
 import { typeOf } from '../../../control/schema-text.ts';
 import { few } from '../../../control/text.ts';
-import type { AgentRecord, Value } from '../../../index.ts';
+import type { AgentRecord } from '../../../index.ts';
 import { longestWaitSeconds, tool } from '../../sessions/tool.ts';
 
 /** Some models reject tools that have a parameter of unrestricted type. */
@@ -21,7 +25,9 @@ export const agents = {
     isReadOnly: true,
     async run(session, { capability }, signal) {
       const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
-        (await session.ask('agents', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[];
+        ((await session.ask('agents', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[]).filter(
+          ({ id }) => !isInternal(id),
+        );
       const found = await find(capability === undefined ? {} : { capabilities: capability });
       const lines = found.map((agent) => `\n${agent.id}: ${aboutOf(agent)}`);
       if (found.length > 0) return `Call one with call_agent:${lines.join('')}`;
@@ -34,8 +40,10 @@ export const agents = {
     description: 'Send a message to an agent and get its reply.',
     input: { agent: z.string(), message, method: z.string().optional() },
     async run(session, { agent, message, method }, signal) {
+      refuseRounded(message);
       const named = method === undefined ? {} : { method };
-      const call = { agent, message: message as Value, timeoutMs: longestWaitMs, ...named };
+      const call = { agent, message: untagged(message), timeoutMs: longestWaitMs, ...named };
+      refuseInternal(call);
       return plainValue(await session.ask('call', call, signal));
     },
   }),
@@ -45,11 +53,22 @@ export const agents = {
     async run(session, { proposal, voters }, signal) {
       const participants = voters.map((voter) => [voter, 1] as const);
       const asked = { proposal, participants, deadlineMs: longestWaitMs };
+      refuseInternal(asked);
       const decision = (await session.ask('propose', asked, signal)) as { readonly accepted: boolean };
       return decision.accepted ? 'Accepted: go ahead.' : 'Not accepted: change the proposal.';
     },
   }),
 };
+
+/** The request was parsed before it came here, so an integer of this size may have lost digits. */
+function refuseRounded(json: unknown, depth = 0): void {
+  if (typeof json === 'object' && json !== null && depth < 4 * maxDepth) {
+    for (const part of Object.values(json)) refuseRounded(part, depth + 1);
+  } else if (typeof json === 'number' && Math.abs(json) > Number.MAX_SAFE_INTEGER && Math.abs(json) < 1e21) {
+    const message = 'An integer of the message is too long for a JSON number. Write it as {"$bigint": "DIGITS"}.';
+    throw new QuorateError('INVALID_ARGUMENT', message);
+  }
+}
 
 /** Describes an agent's purpose and inputs, such as `Reviews a change; review { diff: string }`. */
 function aboutOf({ description, capabilities, inputSchema, methods }: AgentRecord): string {

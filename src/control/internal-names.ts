@@ -1,0 +1,69 @@
+/**
+ * Keeps clients of HTTP and MCP away from what the mesh keeps for itself: its queues, maps, locks, streams, schedules
+ * and agents. The command line is the operator's, and reaches them.
+ */
+import { QuorateError } from '../base/errors.ts';
+import { isNodeId } from '../base/identity/node-id.ts';
+import type { Mesh } from '../node/mesh.ts';
+import { isFields } from './json-form.ts';
+import type { Fields, Input, Operation } from './operation.ts';
+
+/** What belongs to a zone is stored below `zone/ZONE/`, and can be named like that too. */
+export function isInternal(name: unknown): boolean {
+  if (typeof name !== 'string') return false;
+  const outboxOwner = /^(?:zone\/.+\/)?outbox\/(\w+)$/s.exec(name)?.[1];
+  return /^(?:zone\/.+\/)?quorate\//s.test(name) || (outboxOwner !== undefined && isNodeId(outboxOwner));
+}
+
+/** The fields whose texts name nothing in the mesh. All others are checked, so a new operation needs no care. */
+const freeTexts: ReadonlySet<string> = new Set([
+  ...['value', 'input', 'message', 'result', 'note', 'answer', 'proposal', 'error', 'reason', 'purpose'],
+  ...['key', 'keys', 'after', 'group', 'paths', 'overlapping', 'owner', 'method', 'event', 'from', 'by'],
+]);
+
+/** Throws `INVALID_ARGUMENT` if the input of an operation has an internal name. */
+export function refuseInternal(input: Readonly<Record<string, unknown>>): void {
+  for (const [field, given] of Object.entries(input)) {
+    const isOfKeys = field === 'prefix' && 'map' in input;
+    const name = freeTexts.has(field) || isOfKeys ? undefined : [given].flat(2).find(isInternal);
+    if (name === undefined) continue;
+    const why = "must not begin with 'quorate/' or name an outbox: those are the mesh's own";
+    throw new QuorateError('INVALID_ARGUMENT', `${field} ${why}. Choose another name.`, { fields: { [field]: why } });
+  }
+}
+
+/** Returns the operation as clients get it: it takes no internal name, selects no such agent, and lists none. */
+export function withoutInternals(operation: Operation): Operation {
+  const isList = operation.name.endsWith(' list');
+  const isShown = (item: Readonly<Record<string, unknown>>): boolean =>
+    ![item['queue'], item['name'], item['id']].some(isInternal);
+  return {
+    ...operation,
+    check(input) {
+      refuseInternal(input);
+      operation.check?.(input);
+    },
+    run(mesh, input, context) {
+      const answer = operation.run(mesh, narrowed(mesh, operation, input), context);
+      if (!isList || !(answer instanceof Promise)) return answer;
+      return answer.then((all) => (Array.isArray(all) ? all.filter(isShown) : all));
+    },
+  };
+}
+
+/** Adds to the criteria of an operation that the agent is not internal. */
+function narrowed({ registry }: Mesh, { name, input: fields }: Operation, input: Input<Fields>): Input<Fields> {
+  const field = ['where', 'criteria'].find((one) => one in fields);
+  if (field === undefined || (input[field] === undefined && name !== 'agents list')) return input;
+  const notIn = registry.query({ id: { gte: 'quorate/', lt: 'quorate0' } }).map(({ id }) => id);
+  if (notIn.length === 0) return input;
+  const criteria = input[field] ?? {};
+  if (Array.isArray(criteria)) return { ...input, [field]: [...criteria, ['id', notIn, 'notIn']] };
+  if (!isFields(criteria)) return input;
+  const { id = {} } = criteria;
+  const tests = isFields(id) ? id : { in: [id].flat() };
+  return {
+    ...input,
+    [field]: { ...criteria, id: { ...tests, notIn: notIn.concat((tests['notIn'] ?? []) as string[]) } },
+  };
+}

@@ -1,0 +1,177 @@
+/**
+ * The one JSON form of values: HTTP, MCP, the dashboard and the command line write and read it. What JSON lacks travels
+ * as an object with one field, whose name is a tag: `{"$bytes": "aGk="}`. An object of the application that looks like
+ * that is wrapped in `$object`, so every value comes back as it was.
+ */
+import * as v from 'valibot';
+import { collide } from '../base/encoding/map-keys.ts';
+import { QuorateError } from '../base/errors.ts';
+import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
+import { maxDepth, type Value } from '../base/value.ts';
+import { measureJson, tooDeep } from './json-size.ts';
+
+type Fields = Record<string, unknown>;
+type Inner = (json: unknown) => unknown;
+
+export const isFields = (json: unknown): json is Fields =>
+  typeof json === 'object' && json !== null && Object.getPrototypeOf(json) === Object.prototype;
+
+const matches = (json: unknown, pattern: RegExp): json is string => typeof json === 'string' && pattern.test(json);
+const isPair = (json: unknown): json is [unknown, unknown] => Array.isArray(json) && json.length === 2;
+
+/** For each tag: what it holds, and how to read that. `read` returns undefined for anything else. */
+const tags: Readonly<Record<string, { readonly holds: string; read(json: unknown, inner: Inner): unknown }>> = {
+  $bytes: { holds: 'base64', read: bytesIn },
+  $date: { holds: 'a time that exists, with its zone, such as "2026-01-31T12:00:00Z"', read: dateIn },
+  $bigint: {
+    holds: 'a string of at most 10,000 digits',
+    read: (json) => (matches(json, /^-?\d{1,10000}$/) ? BigInt(json) : undefined),
+  },
+  $number: {
+    holds: '"NaN", "Infinity" or "-Infinity"',
+    read: (json) => (matches(json, /^(NaN|-?Infinity)$/) ? Number(json) : undefined),
+  },
+  $map: { holds: 'a list of [key, value] pairs, with each key once', read: mapIn },
+  $error: {
+    holds: 'an object with a name and a message, and other fields of the error below "fields"',
+    read(json, inner) {
+      const described = inner(json);
+      return v.is(thrown, described) ? reviveThrown(thrownIn(described)) : undefined;
+    },
+  },
+  $object: { holds: 'an object', read: (json, inner) => (isFields(json) ? changeFields(json, inner) : undefined) },
+};
+
+/** Takes both alphabets, with or without padding. `Buffer` alone would skip what it cannot read. */
+function bytesIn(json: unknown): Uint8Array | undefined {
+  if (!matches(json, /^[\w+/-]*={0,2}$/)) return undefined;
+  const padding = json.indexOf('=');
+  const isWhole = padding < 0 ? json.length % 4 !== 1 : json.length % 4 === 0;
+  return isWhole ? new Uint8Array(Buffer.from(json, 'base64')) : undefined;
+}
+
+const time = /^((?:\d{4}|[+-]\d{6})-\d\d-)(\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
+
+function dateIn(json: unknown): Date | undefined {
+  if (json === null) return new Date(Number.NaN);
+  const [whole, month, day] = (typeof json === 'string' && time.exec(json)) || [];
+  if (whole === undefined || Number.isNaN(Date.parse(whole))) return undefined;
+  // `Date` takes 30 February for a day in March.
+  return new Date(`${month}${day}T00:00Z`).getUTCDate() === Number(day) ? new Date(whole) : undefined;
+}
+
+function mapIn(json: unknown, inner: Inner): Map<unknown, unknown> | undefined {
+  if (!Array.isArray(json) || !json.every(isPair)) return undefined;
+  const keys = json.map(([key]) => inner(key));
+  if (collide(keys)) {
+    throw new QuorateError(
+      'UNSUPPORTED_VALUE',
+      'Too many keys of this "$map" have the same hash. Use strings as keys.',
+    );
+  }
+  const map = new Map<unknown, unknown>();
+  for (const [at, [, value]] of json.entries()) map.set(keys[at], inner(value));
+  return map.size === json.length ? map : undefined;
+}
+
+const maybeText = v.optional(v.string());
+const maybeFields = v.optional(v.custom(isFields));
+/** A `Thrown`. Other languages send a stack too, which no error keeps when it travels. */
+const thrown: v.GenericSchema = v.strictObject({
+  message: v.string(),
+  ...v.entriesFromList(['name', 'code', 'base', 'stack'], maybeText),
+  data: maybeFields,
+  fields: maybeFields,
+  cause: v.optional(v.union([v.string(), v.lazy(() => thrown)])),
+  errors: v.optional(v.array(v.lazy(() => thrown))),
+});
+
+function tagOf(fields: Fields): string | undefined {
+  let only: string | undefined;
+  for (const name in fields) {
+    if (fields[name] === undefined) continue;
+    if (only !== undefined || !Object.hasOwn(tags, name)) return undefined;
+    only = name;
+  }
+  return only;
+}
+
+/**
+ * Returns what `JSON.stringify` can write without loss. Fields that are undefined are left out by it. Parts that need
+ * no tag are not copied, because a value may fill much of the heap.
+ */
+export function tagged(value: unknown): unknown {
+  if (typeof value === 'bigint') return { $bigint: String(value) };
+  if (typeof value === 'number' && !Number.isFinite(value)) return { $number: String(value) };
+  if (Object.is(value, -0)) return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON('-0');
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) {
+    const items = value.map(tagged);
+    return items.every((item, at) => item === value[at]) ? value : items;
+  }
+  if (value instanceof Uint8Array) {
+    return { $bytes: Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64') };
+  }
+  if (value instanceof Date) return { $date: value.toJSON() };
+  if (value instanceof Map) return { $map: [...value].map(tagged) };
+  if (value instanceof Error) return { $error: tagged(describeThrown(value)) };
+  let fields = isFields(value) ? value : ({ ...value } as Fields);
+  for (const [name, field] of Object.entries(value)) {
+    const written = tagged(field);
+    if (written === field) continue;
+    if (fields === value) fields = { ...value };
+    fields[name] = written;
+  }
+  return tagOf(fields) === undefined ? fields : { $object: fields };
+}
+
+export const writeValue = (value: unknown, indent?: number): string =>
+  JSON.stringify(tagged(value ?? null), undefined, indent);
+
+/**
+ * Parses JSON with tags. Throws a `SyntaxError` if it is not JSON, `INVALID_ARGUMENT` for a broken tag, and the errors
+ * of `measureJson`. `reserve` is told how much heap the values will take, and may throw before any is built.
+ */
+export function readValue(text: string, reserve?: (bytes: number) => void): Value {
+  const { memoryBytes, longIntegers } = measureJson(text);
+  reserve?.(memoryBytes);
+  return untagged(JSON.parse(withAllDigits(text, longIntegers)));
+}
+
+/** Other languages have integers of 64 bits and more. One that a number would change becomes a bigint. */
+function withAllDigits(text: string, offsets: readonly number[]): string {
+  const integer = /-?\d+/y;
+  let [changed, from] = ['', 0];
+  for (const at of offsets) {
+    integer.lastIndex = at;
+    const [digits = ''] = integer.exec(text) ?? [];
+    if (String(Number(digits)) === digits) continue;
+    changed += `${text.slice(from, at)}{"$bigint":"${digits}"}`;
+    from = at + digits.length;
+  }
+  return changed + text.slice(from);
+}
+
+/** Reads the tags in what `JSON.parse` has returned, and changes that in place. Throws like `readValue`. */
+export const untagged = (json: unknown): Value => untaggedAt(json, 0) as Value;
+
+function untaggedAt(json: unknown, depth: number): unknown {
+  if (typeof json !== 'object' || json === null) return json;
+  const inner: Inner = (part) => untaggedAt(part, depth + 1);
+  const tag = isFields(json) ? tagOf(json) : undefined;
+  if (depth > maxDepth && (tag === undefined || typeof (json as Fields)[tag] === 'object')) throw tooDeep();
+  if (Array.isArray(json)) {
+    for (let at = 0; at < json.length; at++) if (typeof json[at] === 'object') json[at] = inner(json[at]);
+    return json;
+  }
+  if (tag === undefined) return changeFields(json as Fields, inner);
+  const value = tags[tag]?.read((json as Fields)[tag], inner);
+  if (value !== undefined) return value;
+  const message = `"${tag}" must hold ${tags[tag]?.holds}. To send an object with only that field, wrap it: {"$object": {"${tag}": …}}.`;
+  throw new QuorateError('INVALID_ARGUMENT', message);
+}
+
+function changeFields(fields: Fields, change: Inner): Fields {
+  for (const name of Object.keys(fields)) if (typeof fields[name] === 'object') fields[name] = change(fields[name]);
+  return fields;
+}
