@@ -115,7 +115,12 @@ function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
   const headers = [...(isReading ? [] : [parameter('IdempotencyKey')]), ...(resume ? [parameter('LastEventId')] : [])];
   const body = {
     type: 'object',
-    properties: Object.fromEntries(fields.map(({ name, schema, description }) => [name, { ...schema, description }])),
+    properties: Object.fromEntries(
+      fields.map(({ name, schema, description, required }) => [
+        name,
+        { ...(required ? schema : orNull(schema)), description },
+      ]),
+    ),
     required: fields.filter(({ required }) => required).map(({ name }) => name),
     additionalProperties: false,
   };
@@ -130,6 +135,14 @@ function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
   const responses = { ...shared.responses, 431: { description: 'The address is too long. Send a POST.' } };
   const get = { operationId: `${operationId}ByQuery`, ...shared, responses, parameters: [...query, ...headers] };
   return { get, post };
+}
+
+/** In a body, null stands for a field that is not set. */
+function orNull(schema: Json): Json {
+  const { type, anyOf, enum: choices } = schema;
+  if (Array.isArray(anyOf)) return { ...schema, anyOf: [...anyOf, { type: 'null' }] };
+  if (type === undefined) return schema;
+  return { ...schema, type: [type, 'null'].flat(), ...(Array.isArray(choices) && { enum: [...choices, null] }) };
 }
 
 const helpOf = ({ usage, help }: Field, operation: Operation): string =>
