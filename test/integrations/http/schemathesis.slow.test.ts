@@ -34,9 +34,14 @@ it('finds no answer that differs from the document', { timeout: 900_000 }, async
   await using mesh = await createMesh();
   await mesh.registry.register('echo', (message) => message);
   const api = httpHandler(mesh, { token, prefix: '', maxWaitMs: 50 });
-  // A watch never ends by itself.
-  const answer = (request: Request) =>
-    api(/\/(watch|read)\b/.test(request.url) ? new Request(request, { signal: AbortSignal.timeout(50) }) : request);
+  const answer = (request: Request) => {
+    // Most generated requests have the same key, and would get 422.
+    const key = request.headers.get('idempotency-key') ?? '';
+    if (/^\w{1,200}$/.test(key)) request.headers.set('idempotency-key', crypto.randomUUID());
+    // A watch never ends by itself.
+    const isEndless = /\/(watch|read)\b/.test(request.url);
+    return api(isEndless ? new Request(request, { signal: AbortSignal.timeout(50) }) : request);
+  };
   const server = await serveWeb({ port: 0, routes: { '/v1/': { answer, guardsItself: true } } });
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-schemathesis-'));
   onTestFinished(async () => {
