@@ -16,6 +16,8 @@ const maxWaiting = 8;
 const freePieces = 64;
 const pieceBytes = 256;
 
+const tooLong = 'HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\nContent-Length: 0\r\n\r\n';
+
 export function limitedServer(clientTimeoutMs: number, maxConnections: number = fewConnections): Server {
   const times = {
     headersTimeout: clientTimeoutMs,
@@ -60,6 +62,13 @@ class LimitedServer extends Server {
 
   /** Counts each new connection, and wraps it. The `connection` event of an HTTP server accepts any `Duplex`. */
   override emit(event: string, ...args: unknown[]): boolean {
+    if (event === 'clientError' && (args[0] as NodeJS.ErrnoException).code === 'HPE_HEADER_OVERFLOW') {
+      // Node's own answer has no length, so the reset that the unread request causes makes it look cut off.
+      const client = args[1] as Socket;
+      if (client.writable) client.write(tooLong);
+      client.destroy();
+      return true;
+    }
     if (event !== 'connection') return super.emit(event, ...args);
     const socket = args[0] as Socket;
     this.places.take(socket);

@@ -131,6 +131,12 @@ it.each(['', 'Expect: 100-continue\r\n'])('refuses a body by its announced size,
   expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 413 .*content-length/s);
 });
 
+it('gives a whole answer to an address that is too long', async () => {
+  server = await serveWeb({ port: 0, routes });
+  const socket = await stranger(`GET /${'a'.repeat(20_000)} HTTP/1.1\r\n\r\n`);
+  expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 431 .*Content-Length: 0/s);
+});
+
 it('asks for a body that it wants', async () => {
   server = await serveWeb({ port: 0, routes });
   const headers = { expect: '100-continue', 'content-length': 5 };
