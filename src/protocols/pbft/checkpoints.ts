@@ -10,7 +10,6 @@
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { takeOverClock } from './agreed-time.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
@@ -29,6 +28,7 @@ import {
   type Turn,
   votes,
 } from './state.ts';
+import { takeOverClock } from './timekeeping.ts';
 import { dropUnsigned } from './unsigned.ts';
 
 /** Takes a checkpoint. Call it after executing the last sequence of a checkpoint interval. */

@@ -3,7 +3,6 @@
  * were waiting for a sequence.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { noteAgreed } from './agreed-time.ts';
 import { makeCheckpoint } from './checkpoints.ts';
 import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
@@ -27,6 +26,7 @@ import {
   type Turn,
   votes,
 } from './state.ts';
+import { noteAgreed } from './timekeeping.ts';
 import { inviteUnsigned, takesRequest } from './unsigned.ts';
 
 /** Executes the batches that are ready, or as many as one input may. Returns true if it executed any. */

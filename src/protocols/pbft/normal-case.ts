@@ -13,7 +13,6 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { noteRound, noteService, noteWithheld } from './adaptive-timeout.ts';
-import { isTimely, proposedTime } from './agreed-time.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { preparesNeededBy, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
@@ -51,6 +50,7 @@ import {
   toleranceOf,
   votes,
 } from './state.ts';
+import { isTimely, knowsTime, proposedTime } from './timekeeping.ts';
 import { omitsSignatures } from './unsigned.ts';
 
 /**
@@ -78,7 +78,8 @@ function nextBatch(turn: Turn): Batch | undefined {
     cost += costOfRequest(request);
     return cost >= sliceCost && state.replicated.application.isIncremental === true;
   };
-  const requests = isOpen && !isOverdrawn(state) ? takeRequests(state.pending, parametersOf(state), isFull) : [];
+  const mayTake = isOpen && !isOverdrawn(state) && knowsTime(state, now);
+  const requests = mayTake ? takeRequests(state.pending, parametersOf(state), isFull) : [];
   if (requests.length > 0) return makeBatch(proposedTime(state, now), requests);
   // If a change of validators is decided and no requests are pending, null batches fill the rest of the epoch.
   return needsFiller(state) || (isOpen && epochEnd(state) !== Number.POSITIVE_INFINITY) ? nullBatch : undefined;

@@ -44,6 +44,7 @@ import {
   resumeAbdication,
   resumeViewChange,
 } from './view-change.ts';
+import { clockSeq, onClock } from './wall-clocks.ts';
 
 /** Handles one input. The driver must carry out the effects in order, as effects.ts describes. */
 export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
@@ -120,7 +121,8 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
       onFetchState(turn, from, message);
       break;
     case 'statePart':
-      onStatePart(turn, from, message.part, message.seq, message.bytes);
+      if (message.seq === clockSeq) onClock(turn, from, message);
+      else onStatePart(turn, from, message.part, message.seq, message.bytes);
       break;
     case 'read':
       onRead(turn, from, message);

@@ -90,8 +90,11 @@ export interface Peer {
   repeats: number;
   /** The highest view that the peer wants to leave. */
   suspects: number;
-  /** The last sequence that the peer reported as executed. */
+  /** The last sequence that the peer reported as executed, and how many statuses it has sent. */
   executed: number;
+  statuses: number;
+  /** The peer's wall clock minus this replica's monotonic clock, once the peer has told it. */
+  clockOffset: number | undefined;
 }
 
 export interface Transfer {
@@ -375,7 +378,7 @@ export function peerOf({ state, now }: Turn, id: NodeId): Peer {
   }
   const never = Number.NEGATIVE_INFINITY;
   const nothing = { toldAt: never, answeredAt: never, answered: '', repeats: 0, suspects: -1, executed: 0 };
-  const peer: Peer = { heardAt: now.monotonicMs, ...nothing };
+  const peer: Peer = { heardAt: now.monotonicMs, statuses: 0, clockOffset: undefined, ...nothing };
   state.peers.set(id, peer);
   return peer;
 }

@@ -21,6 +21,7 @@ import {
 } from './state.ts';
 import { askForParts } from './transfer.ts';
 import { askForCertified, noteView, reconsider } from './view-change.ts';
+import { tellClock } from './wall-clocks.ts';
 
 /** The most requests forwarded to the primary with each status. */
 const maxRelayed = 16;
@@ -73,7 +74,9 @@ function broadcastStatus(turn: Turn): void {
     peer.toldAt = now.monotonicMs;
     return true;
   });
-  if (to.length > 0) turn.effects.push({ type: 'send', to, message: statusOf(state) });
+  if (to.length === 0) return;
+  tellClock(turn, to);
+  turn.effects.push({ type: 'send', to, message: statusOf(state) });
 }
 
 /** Forwards requests to the primary. If it is suspected, all validators get them, so that all come to suspect it. */
@@ -136,6 +139,7 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   if (!isValidator(state.group, from)) greet(turn, from, status.epoch > state.group.epoch);
   const peer = peerOf(turn, from);
   if (isReport) peer.executed = status.executed;
+  if (isReport && isValidator(state.group, from) && isValidator(state.group, state.self)) peer.statuses += 1;
   const about = `${status.epoch}/${status.view}/${status.active}/${status.stable}/${status.executed}`;
   const repeats = about === peer.answered ? peer.repeats + 1 : 0;
   const pauseMs =

@@ -101,23 +101,24 @@ describe('agreed time', () => {
     expect(timeOff(table, 4)).toBe(begun - 1_000);
   });
 
-  it('does not jump with the clock of the primary, and nobody doubts it for that', () => {
+  it('does not move with the clock of the primary, and nobody doubts it for that', () => {
     const table = new Table({ n: 4, f: 1 }).open();
     table.ahead[0] = minute;
     table.pause(1_000);
-    expect(timeOff(table, 2)).toBe(100);
+    expect(timeOff(table, 2)).toBe(0);
     table.pause(30_000);
-    expect(timeOff(table, 3)).toBe(3_100);
+    expect(timeOff(table, 3)).toBe(0);
     table.ahead[0] = 0;
     table.pause(30_000);
-    expect(timeOff(table, 4)).toBe(100);
+    expect(timeOff(table, 4)).toBe(0);
     expect(views(table)).toEqual([0, 0, 0, 0]);
   });
 
   it('goes on from where it was when another primary takes over', () => {
     const table = new Table({ n: 4, f: 1 });
-    table.ahead.push(4_000);
+    table.ahead.push(...Array(4).fill(4_000));
     expect(timeOff(table.open(), 2)).toBe(4_000);
+    table.ahead.fill(0);
     for (const backup of [1, 2, 3]) table.hand(backup, clientNode, table.request(3, 'x'));
     table.pause(1_000, ({ from, to }) => from === 0 || to === 0);
     expect(table.states[1]?.view).toBe(1);
@@ -204,5 +205,76 @@ describe('agreed time', () => {
       expect(table.states[1]?.view).toBe(1);
       expect(Math.abs(timeOff(table, 4, 1))).toBeLessThan(4_900);
     }
+  });
+});
+
+describe('wall clocks that the validators tell each other', () => {
+  const day = 1_440 * minute;
+  /** Orders a command as a client does, and returns how far agreed time is from the right one. */
+  function order(table: Table, number: number, command: Parameters<Table['request']>[1] = 'x'): number {
+    const before = Math.max(...table.executed());
+    const latest = (): number => Math.max(...table.states.map(({ replicated }) => replicated.time));
+    const timeBefore = latest();
+    for (let tries = 0; latest() === timeBefore || Math.min(...table.executed()) <= before; tries++) {
+      expect(tries).toBeLessThan(200);
+      table.pause(50);
+      for (const at of table.states.keys()) table.hand(at, clientNode, table.request(number, command));
+      table.settle();
+    }
+    return latest() - rightTime - table.now;
+  }
+
+  it('keep one wrong clock from moving agreed time, whenever it is wrong and whoever restarts', () => {
+    const off = fc.constantFrom(0, 20_000, -20_000, 50 * minute, day, -day, -rightTime);
+    const round = fc.record({ off, restarts: fc.subarray([0, 1, 2]), pauseMs: fc.constantFrom(50, 1_500, 15_000) });
+    const plan = fc.record({
+      n: fc.constantFrom(3, 4),
+      wrong: fc.nat(2),
+      off,
+      rounds: fc.array(round, { maxLength: 4 }),
+    });
+    fc.assert(
+      fc.property(plan, ({ n, wrong, off: first, rounds }) => {
+        const table = new Table({ n, f: n - 3, areClocksKnown: false });
+        table.ahead[wrong] = first;
+        table.pause(1_100);
+        expect(Math.abs(order(table, 1, { kind: 'open' }))).toBeLessThan(1_000);
+        for (const [at, { off, restarts, pauseMs }] of rounds.entries()) {
+          table.ahead[wrong] = off;
+          for (const one of restarts) table.restart(one);
+          table.pause(pauseMs);
+          expect(Math.abs(order(table, at + 2))).toBeLessThan(1_000);
+        }
+      }),
+      { seed: 40, numRuns: 40 },
+    );
+  });
+
+  it('let agreed time follow when all machines have slept', () => {
+    const table = new Table({ n: 3, f: 0, areClocksKnown: false });
+    order(table, 1, { kind: 'open' });
+    table.ahead.push(day, day, day);
+    table.pause(1_100);
+    expect(order(table, 2)).toBe(day);
+  });
+
+  it('do not move it while one of the two that are known is wrong', () => {
+    const table = new Table({ n: 3, f: 0, areClocksKnown: false });
+    const isCut = ({ from, to }: Table['letters'][number]): boolean => from === 2 || to === 2;
+    table.ahead[0] = day;
+    table.pause(1_100, isCut);
+    table.open(isCut).pause(10_000, isCut);
+    table.order(2, 'x', isCut);
+    expect(table.lengths()).toEqual([1, 1, 0]);
+    expect(table.states[0]?.replicated.time).toBe(rightTime + table.now);
+  });
+
+  it('are not awaited from validators of a release that tells none', () => {
+    const table = new Table({ n: 3, f: 0, areClocksKnown: false });
+    const isClock = ({ message }: Table['letters'][number]): boolean => message.type === 'statePart';
+    table.open(isClock);
+    expect(table.executed()).toEqual([0, 0, 0]);
+    table.pause(4_000, isClock);
+    expect(table.executed()).toEqual([1, 1, 1]);
   });
 });

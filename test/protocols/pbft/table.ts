@@ -10,8 +10,14 @@ import { foundingGroup, type GroupParameters } from '../../../src/protocols/pbft
 import { bodyBytes, type Message, type Operation, type Request } from '../../../src/protocols/pbft/messages.ts';
 import { restore } from '../../../src/protocols/pbft/recovery.ts';
 import { step } from '../../../src/protocols/pbft/replica.ts';
-import type { ReplicaOptions, ReplicaSetup, ReplicaState } from '../../../src/protocols/pbft/state.ts';
+import {
+  peerOf,
+  type ReplicaOptions,
+  type ReplicaSetup,
+  type ReplicaState,
+} from '../../../src/protocols/pbft/state.ts';
 import type { Accepted } from '../../../src/protocols/pbft/validate.ts';
+import { clockSeq } from '../../../src/protocols/pbft/wall-clocks.ts';
 import { validate } from '../../simulation/pbft/judge.ts';
 import { Keys, nodeNumber } from '../../simulation/pbft/keys.ts';
 import { Ledger } from '../../simulation/pbft/ledger.ts';
@@ -31,6 +37,8 @@ export interface TableOptions {
   readonly application?: () => Ledger;
   /** Default true. */
   readonly isPaceKnown?: boolean;
+  /** Default true: replicas see each other's wall clocks without any message. */
+  readonly areClocksKnown?: boolean;
 }
 
 interface Letter {
@@ -91,8 +99,17 @@ export class Table {
   /** Only what a test hands over arrives; this feeds an input and returns what the replica does about it. */
   feed(at: number, input: Parameters<typeof step>[1]): string[] {
     const state = this.states[at] as ReplicaState;
-    const effects = step(state, input, { monotonicMs: this.now, wallMs: rightTime + this.now + (this.ahead[at] ?? 0) });
-    return effects.flatMap((effect) => this.#note(at, effect));
+    const now = { monotonicMs: this.now, wallMs: rightTime + this.now + (this.ahead[at] ?? 0) };
+    const { areClocksKnown = true } = this.#options;
+    for (const id of areClocksKnown ? state.group.validators : []) {
+      if (id === state.self) continue;
+      peerOf({ state, now, effects: [], spent: 0 }, id).clockOffset = rightTime + (this.ahead[this.indexOf(id)] ?? 0);
+    }
+    const isClock = (effect: Effect): boolean =>
+      effect.type === 'send' && effect.message.type === 'statePart' && effect.message.seq === clockSeq;
+    return step(state, input, now).flatMap((effect) =>
+      areClocksKnown && isClock(effect) ? [] : this.#note(at, effect),
+    );
   }
 
   #note(at: number, effect: Effect): string[] {
