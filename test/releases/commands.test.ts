@@ -35,8 +35,9 @@ const script = [
 
 const more: Partial<Record<Release, readonly string[]>> = {
   d54ad5b0: [
+    // In every release, the deadline of a proposal also limits the commit that opens it.
     ...['query capabilities=judging', 'query capabilities=none', 'lock inspect held', 'lock inspect free'],
-    ...['propose go --participants slow --timeout 100', 'breakers trip fuse --ms 100'],
+    ...['propose go --participants slow --timeout 3000', 'breakers trip fuse --ms 100'],
     'verify p.json --validators SELF --name default',
   ],
   bfe389bf: [

@@ -247,6 +247,12 @@ async function removeValidator({ mesh }: Node, node: string): Promise<void> {
 
 const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
 
+/** Only a node whose health is watched asks who is not upgraded. */
+async function notUpgraded({ mesh }: Node): Promise<string[]> {
+  mesh.health();
+  return [...(mesh.coordination.status().notUpgraded ?? [])];
+}
+
 const findings = async ({ mesh }: Node) => mesh.health().findings;
 
 /** Adds to a counter and takes a lock in turns, and reports each answer, until `stopLoad`. */
@@ -290,5 +296,6 @@ export const steps = {
   stopLoad,
   afterLoad,
   status,
+  notUpgraded,
   findings,
 };

@@ -21,7 +21,7 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<voi
  * Returns the folder of the package as `commit` built it: `package.json`, `dist`, and its dependencies in the versions
  * of its lock file. The first call installs them, which takes a minute or two. Later calls use a cache.
  */
-export async function releasedPackage(commit: Release): Promise<string> {
+export async function releasedPackage(commit: Release | '40d65591'): Promise<string> {
   const folder = join(cache, commit);
   if (existsSync(folder)) return folder;
   // Node.js runs no TypeScript below node_modules, so the build happens elsewhere.
