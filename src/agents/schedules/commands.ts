@@ -11,6 +11,8 @@ export const maxCronLength = 256;
 export const minEveryMs = 1_000;
 /** The most ticks that are made up for, or that wait for earlier work. */
 export const maxBacklog = 100;
+/** Work that holds up later ticks is reported once it is this old. Before that, it is an ordinary overlap. */
+export const maxOverlapMs = 600_000;
 export const maxProblemLength = 500;
 /** The end of the year 9999. Later dates are written in another way. */
 export const maxTime = 253_402_300_799_999;
@@ -145,6 +147,10 @@ const shownTick = v.object({
 });
 export type ShownTick = v.InferOutput<typeof shownTick>;
 
+/** The work of an old tick that has not ended, and keeps later ticks from starting. Without a queue it is a run. */
+export const blocker = v.object({ at: time, id: v.string(), queue: v.optional(v.string()) });
+export type Blocker = v.InferOutput<typeof blocker>;
+
 const shown = v.object({
   name,
   definition,
@@ -158,6 +164,7 @@ const shown = v.object({
   queued: whole(),
   counts: v.object({ started: whole(), missed: whole(), skipped: whole() }),
   problem: v.optional(v.object({ since: time, ...problem })),
+  blocker: v.optional(blocker),
 });
 export type Shown = v.InferOutput<typeof shown>;
 export const foundSchedule = v.optional(v.object({ ...shown.entries, input: bytes() }));
@@ -165,6 +172,8 @@ export const schedulesPage = v.object({ schedules: v.array(shown), next: v.optio
 
 /** Says that schedules are due. Its payload counts how often that was repeated since one was last fired. */
 export const dueTopic = 'schedules/due';
+/** Says that a schedule has begun to wait for the work of an old tick. Its payload is [name, `Blocker`]. */
+export const blockedTopic = 'schedules/blocked';
 /** Says that a call was added to `callsQueue`. */
 export const callsTopic = 'schedules/calls';
 /** With true, the same for `alarmsQueue`. With the key of a task, says that its call was withdrawn. */

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { checkCall, invalid, oneOf, type Problems, wholeFrom } from '../../base/checks/arguments.ts';
+import { timeZoneName } from '../../base/checks/time-zones.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName } from '../../protocols/coordination/client/arguments.ts';
@@ -9,6 +10,7 @@ import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitiv
 import { calendarOf, loadCron } from './calendar.ts';
 import type { Call } from './calls.ts';
 import { type Definition, maxCronLength, maxTime, minEveryMs, type Target, type Timing } from './commands.ts';
+import { respell } from './cron-dialects.ts';
 import type { ScheduleDefinition, ScheduleStatus } from './schedules.ts';
 
 const yearMs = 366 * 86_400_000;
@@ -19,7 +21,7 @@ const cronText = `must be a cron expression of at most ${maxCronLength} characte
 
 const fields = v.object({
   cron: v.optional(v.pipe(v.string(cronText), v.maxLength(maxCronLength, cronText), v.regex(/^[^:]+$/, cronText))),
-  timeZone: v.optional(v.pipe(givenName, v.check(isTimeZone, "must be a time zone such as 'Europe/Berlin'"))),
+  timeZone: v.optional(timeZoneName),
   everyMs: v.optional(wholeFrom(minEveryMs, 100 * yearMs)),
   at: v.optional(
     v.pipe(
@@ -60,19 +62,6 @@ const choices: readonly (readonly [Field, ...Field[]])[] = [
   ['workflow', 'queue', 'agent'],
 ];
 
-function isTimeZone(timeZone: string): boolean {
-  if (knownZones.has(timeZone)) return true;
-  try {
-    new Intl.DateTimeFormat('en-US', { timeZone });
-  } catch {
-    return false;
-  }
-  if (knownZones.size < 1_000) knownZones.add(timeZone);
-  return true;
-}
-/** Asking costs more than all the rest of `set`. */
-const knownZones = new Set<string>();
-
 function conflictsIn(given: Given): Problems {
   const has = (field: Field): boolean => given[field] !== undefined;
   const problems: Problems = {};
@@ -109,6 +98,8 @@ function targetOf(given: Given): Target {
 
 async function problemOfCron(timing: Timing, now: number): Promise<Problems> {
   if (!('cron' in timing)) return {};
+  const foreign = respell(timing.cron);
+  if (foreign !== undefined) return { cron: `'${timing.cron}' ${foreign.why}. Write ${foreign.write}` };
   await loadCron();
   try {
     const first = (await calendarOf(timing, now)).after(now);

@@ -3,18 +3,23 @@
  * other nodes pay nothing. The first one that is present acts at once, and each reminder that goes unheeded calls in one
  * more. Two that act together do no harm, since a command names the version that it was computed for.
  */
+import * as v from 'valibot';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { Turns } from '../../base/runtime/turns.ts';
+import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import { isAlarm } from './alarm-names.ts';
+import { problemOf } from './blocked.ts';
 import { planOf } from './calendar.ts';
 import { AgentCaller, type CallerParts } from './calls.ts';
 import {
   accepted,
   alarmsQueue,
   alarmsTopic,
+  blockedTopic,
+  blocker,
   callsQueue,
   callsTopic,
   type Due,
@@ -54,6 +59,7 @@ export class ScheduleDriver {
     const unsubscribe = [
       // A reminder makes up for a gap.
       tools.client.subscribe(dueTopic, { onEvent: (round) => this.#onDue(Number(round)), onGap: () => undefined }),
+      tools.client.subscribe(blockedTopic, { onEvent: (event) => this.#onBlocked(event), onGap: () => undefined }),
       // A subscription to validators begins with a gap, so this also finds the calls that were open before.
       tools.client.subscribe(callsTopic, { onEvent: () => caller.wake(), onGap: () => void caller.check() }),
       tools.client.subscribe(alarmsTopic, {
@@ -74,6 +80,12 @@ export class ScheduleDriver {
     this.#duty?.ringer.stop();
     for (const unsubscribe of this.#duty?.unsubscribe ?? []) unsubscribe();
     this.#duty = undefined;
+  }
+
+  #onBlocked(event: Value): void {
+    const [name, work] = understood(v.tuple([v.string(), blocker]), event);
+    const { code, message } = problemOf(work);
+    this.#parts.logger.warn(`The schedule '${name}' is stalled. ${message}`, { schedule: name, code });
   }
 
   #onDue(round: number): void {

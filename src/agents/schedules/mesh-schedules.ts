@@ -7,6 +7,7 @@ import { orderingOptions } from '../../protocols/coordination/client/arguments.t
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
+import { problemOf } from './blocked.ts';
 import { calendarOf } from './calendar.ts';
 import {
   accepted,
@@ -91,7 +92,10 @@ export class MeshSchedules implements Schedules {
     if (!(await client.isUpgraded(patience))) return;
     const query = { kind: 'schedules.list', prefix, after, stalled };
     for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, patience)) {
-      for (const schedule of schedules) yield await statusOf(schedule, 1, this.#tools);
+      for (const schedule of schedules) {
+        // The validators notice that blocking work has ended only at the next tick.
+        if (!stalled || (schedule.problem ?? schedule.blocker)) yield await statusOf(schedule, 1, this.#tools);
+      }
     }
   }
 
@@ -132,7 +136,8 @@ export class MeshSchedules implements Schedules {
 }
 
 async function statusOf(shown: Shown, count: number, { onError }: CoordinationTools): Promise<ScheduleStatus> {
-  const { name, definition, createdAt, changedAt, isPaused, recent, queued, counts, problem } = shown;
+  const { name, definition, createdAt, changedAt, isPaused, recent, queued, counts, blocker } = shown;
+  const problem = shown.problem ?? (blocker && problemOf(blocker));
   const isOver = shown.next === undefined && queued === 0;
   return {
     name,

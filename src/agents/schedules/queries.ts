@@ -4,7 +4,7 @@ import type { Value } from '../../base/value.ts';
 import type { RowReader, Table } from '../../protocols/coordination/machine/rows.ts';
 import { behindAlarms, isAlarm } from './alarm-names.ts';
 import type { Due, ScheduleQuery, Shown, ShownTick } from './commands.ts';
-import { due, idOf, inputs, type PastTick, type Schedule, schedules, spanOf, stalled } from './store.ts';
+import { blockerOf, due, idOf, inputs, type PastTick, type Schedule, schedules, spanOf, stalled } from './store.ts';
 import { stateOfWork } from './targets.ts';
 
 const maxPageSchedules = 100;
@@ -61,6 +61,7 @@ function asDue(schedule: Schedule, since: number): Due {
 function shown(rows: RowReader, schedule: Schedule, ticks: number): Shown {
   const { name, definition, createdAt, changedAt, isPaused, next, cursor, former, counts, problem } = schedule;
   const isPlanned = former.length === 0 && (next !== cursor || 'at' in definition.timing);
+  const blocker = problem === undefined && rows.get(stalled, [name]) ? blockerOf(rows, schedule) : undefined;
   return {
     name,
     definition,
@@ -73,6 +74,7 @@ function shown(rows: RowReader, schedule: Schedule, ticks: number): Shown {
     queued: schedule.queued.length,
     counts,
     problem: problem && { since: problem.since, code: problem.code, message: problem.message },
+    ...(blocker && { blocker }),
   };
 }
 

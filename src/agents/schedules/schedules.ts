@@ -108,7 +108,7 @@ export interface ScheduleStatus {
   readonly queued: number;
   /** Ticks since the schedule was created. Of the cron ticks that one outage missed, about 1,000 are counted. */
   readonly counts: { readonly started: number; readonly missed: number; readonly skipped: number };
-  /** Why the schedule is stalled. It is tried again at least once a minute. */
+  /** Why the schedule is stalled: a refusal, or `TIMED_OUT` if the work of an old tick holds up later ones. */
   readonly problem: { readonly since: number; readonly code: string; readonly message: string } | undefined;
 }
 

@@ -3,7 +3,16 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
-import { type Definition, dueTopic, maxScheduleName, type Span, type Timing } from './commands.ts';
+import {
+  type Blocker,
+  blockedTopic,
+  type Definition,
+  dueTopic,
+  maxOverlapMs,
+  maxScheduleName,
+  type Span,
+  type Timing,
+} from './commands.ts';
 import { type Place, stateOfWork } from './targets.ts';
 import { tickId } from './tick-id.ts';
 
@@ -68,6 +77,15 @@ export const idOf = ({ name }: Schedule, [at, token]: Work): string =>
 export const openWork = (rows: RowReader, schedule: Schedule): Work[] =>
   schedule.open.filter((work) => stateOfWork(rows, work[2], idOf(schedule, work)).state === 'open');
 
+/** Returns the work that has kept the latest tick from starting, if it is still open. */
+export function blockerOf(rows: RowReader, schedule: Schedule): Blocker | undefined {
+  const { isPaused, definition, queued, recent } = schedule;
+  if (isPaused || definition.overlap === 'allow' || (queued.length === 0 && recent[0]?.[0] !== 'skipped'))
+    return undefined;
+  const [work] = openWork(rows, schedule);
+  return work && { at: work[0], id: idOf(schedule, work), queue: work[2] };
+}
+
 /** Returns the time whose ticks a node must compute, for a schedule that has been due since `since`. */
 export function spanOf(schedule: Schedule, since: number): Span | undefined {
   const { next, former, definition, createdAt: origin, cursor: after } = schedule;
@@ -102,13 +120,16 @@ export function save(context: RowContext, schedule: Schedule): void {
     remove(context, schedule);
     return;
   }
+  const blocker = context.format >= 7 && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
+  const isBlocked = blocker !== undefined && time - blocker.at >= maxOverlapMs;
+  if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
   unplace(context, schedule);
   schedule.version = context.nextToken();
   const at = wakeTime(context, schedule);
   schedule.wakeAt = at !== undefined && at > time ? at : undefined;
   if (schedule.wakeAt !== undefined) context.schedule({ at: schedule.wakeAt, key: name, kind: 'timer' }, payer);
   else if (at !== undefined) rows.put(due, [schedule.version], [name, time], payer);
-  if (schedule.problem !== undefined) rows.put(stalled, [name], true, payer);
+  if (schedule.problem !== undefined || isBlocked) rows.put(stalled, [name], true, payer);
   rows.put(schedules, [name], schedule, payer);
 }
 

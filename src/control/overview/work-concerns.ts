@@ -93,7 +93,7 @@ export function* ofSchedules({ schedules }: Pick<Overview, 'schedules'>): Genera
       sort: 'broken',
       what: `Schedule ${name} cannot start its work`,
       why: problem?.message,
-      advice: 'Fix the cause. The tick is tried again at least once a minute.',
+      advice: 'Fix the cause. The schedule then goes on by itself.',
       since: problem?.since,
       about: { sort: 'schedule', id: name },
     };

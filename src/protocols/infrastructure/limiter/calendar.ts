@@ -16,16 +16,6 @@ const labels: Readonly<Record<Period, Intl.DateTimeFormatOptions>> = {
   month: { month: 'numeric' },
 };
 
-/** Returns this machine's name for a zone, so that aliases are equal. Undefined if it does not know the zone. */
-export function knownZone(timeZone: string): string | undefined {
-  try {
-    return new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
-  } catch (error) {
-    if (error instanceof RangeError) return undefined;
-    throw error;
-  }
-}
-
 /** The zone must be known. */
 export function calendarOf(per: Period, timeZone: string): Calendar {
   const { format } = new Intl.DateTimeFormat('en-US', { ...labels[per], timeZone });

@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
+import { knownZone } from '../../../base/checks/time-zones.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
-import { knownZone } from './calendar.ts';
 
 export interface LimitEntry {
   /** The rate per second that the node claims. It never admits more. */

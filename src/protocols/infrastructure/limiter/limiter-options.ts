@@ -8,11 +8,11 @@ import {
   text,
   wholeFrom,
 } from '../../../base/checks/arguments.ts';
+import { knownZone, timeZoneName } from '../../../base/checks/time-zones.ts';
 import { maxFillMs } from '../../coordination/primitives/quotas/reducer.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
 import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
-import { knownZone } from './calendar.ts';
 import { maxRate } from './limit-entries.ts';
 import type { RateLimiterOptions } from './limiter.ts';
 import { leastLifetimeMs, quotaTerms } from './quota-terms.ts';
@@ -20,19 +20,13 @@ import { leastLifetimeMs, quotaTerms } from './quota-terms.ts';
 /** One request in twelve days. */
 const leastRate = 1e-6;
 
-const zoneAdvice = "must be the name of a time zone that Node.js knows, such as 'Europe/Berlin'";
-const timeZone = v.pipe(
-  v.string(zoneAdvice),
-  v.check((name) => knownZone(name) !== undefined, zoneAdvice),
-);
-
 const schema = v.strictObject({
   id: text(128),
   requestsPerSecond: v.optional(numberFrom(leastRate, maxRate)),
   burst: v.optional(numberFrom(1, maxRate)),
   total: v.optional(numberFrom(leastRate, maxTotal)),
   per: v.optional(oneOf(...periods), 'day'),
-  timeZone: v.optional(timeZone),
+  timeZone: v.optional(timeZoneName),
   scope,
   distribution: v.optional(oneOf('weightedByCapacity', 'equal', 'byDemand'), 'byDemand'),
   capacityName: v.optional(text(128), 'cpu'),

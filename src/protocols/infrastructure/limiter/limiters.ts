@@ -1,5 +1,6 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
 
+import { knownZone } from '../../../base/checks/time-zones.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
@@ -7,7 +8,7 @@ import type { AttemptInfo } from '../../messaging/call-policy.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
 import type { LimitersTools } from '../tools.ts';
-import { calendarOf, knownZone } from './calendar.ts';
+import { calendarOf } from './calendar.ts';
 import { limitKey, parseTerms, type SharedTerms, termsKey, termsPrefix } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
 import { limiterTerms } from './limiter-options.ts';

@@ -1,0 +1,48 @@
+/** Checks the name of a time zone. */
+import * as v from 'valibot';
+
+/** Returns this machine's name for a zone, so that aliases are equal. Undefined if it does not know the zone. */
+export function knownZone(timeZone: string): string | undefined {
+  try {
+    return new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
+}
+
+/** Abbreviations that `Intl` accepts for one zone, although people use them for others, or expect summer time. */
+const ambiguous: ReadonlyMap<string, readonly string[]> = new Map([
+  ['ACT', ['Australia/Darwin', 'Australia/Canberra', 'America/Rio_Branco']],
+  ['ART', ['America/Argentina/Buenos_Aires', 'Africa/Cairo']],
+  ['AST', ['America/Halifax', 'Asia/Riyadh', 'America/Anchorage']],
+  ['BST', ['Europe/London', 'Asia/Dhaka']],
+  ['CST', ['America/Chicago', 'Asia/Shanghai']],
+  ['ECT', ['America/Guayaquil', 'Europe/Paris']],
+  ['EST', ['America/New_York', 'America/Panama']],
+  ['IST', ['Asia/Kolkata', 'Europe/Dublin', 'Asia/Jerusalem']],
+  ['MST', ['America/Denver', 'America/Phoenix']],
+  ['NST', ['America/St_Johns', 'Pacific/Auckland']],
+  ['SST', ['Pacific/Pago_Pago', 'Asia/Singapore', 'Pacific/Guadalcanal']],
+]);
+
+/** Asking `Intl` costs more than all the rest of setting a schedule. */
+const accepted = new Set<string>();
+const advice = "must be a time zone such as 'Europe/Berlin', or an offset such as '+02:00'";
+
+function problemOf(name: string): string | undefined {
+  if (accepted.has(name)) return undefined;
+  const meanings = ambiguous.get(name.toUpperCase());
+  if (meanings !== undefined) return `'${name}' is ambiguous: write ${meanings.map((one) => `'${one}'`).join(' or ')}`;
+  if (knownZone(name) === undefined) return advice;
+  if (accepted.size < 1_000) accepted.add(name);
+  return undefined;
+}
+
+export const timeZoneName = v.pipe(
+  v.string(advice),
+  v.check(
+    (name) => problemOf(name) === undefined,
+    ({ input }) => problemOf(input) ?? advice,
+  ),
+);
