@@ -71,11 +71,14 @@ export class CoordinationMachine implements Application {
     return [...this.#memory.reducers, ...this.#rows.reducers];
   }
 
-  /** Moves to a later format. Coming from format 5, each reducer on rows takes over the one in memory of its name. */
+  /** Moves to a later format. Only the step from format 5 converts anything. */
   protected upgradeTo(format: number): void {
     this.#rows.format = format;
-    if (this.#rows.isUsed) return;
-    const reducers = this.reducersFor(format).filter(isOnRows);
+    if (!this.#rows.isUsed) this.convert(this.reducersFor(format).filter(isOnRows));
+  }
+
+  /** Moves to rows. Each of these reducers takes over the state of the one in memory that has its name. */
+  protected convert(reducers: readonly AnyRowReducer[]): void {
     this.#rows.use(reducers);
     for (const { name } of reducers) {
       const former = this.#memory.remove(name);
