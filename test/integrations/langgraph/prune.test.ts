@@ -187,12 +187,13 @@ describe.each([
     const outcomes = new Set<string>();
     await atEachCall(
       async (checkpointer, thread) => {
-        const [old] = await Array.fromAsync(
-          new MeshSaver(mesh).list({ configurable: { thread_id: thread, checkpoint_ns: '' } }, { filter: { step: 0 } }),
-        );
-        const edit = builder()
-          .compile({ checkpointer })
-          .updateState(old?.config as object, reply({ messages: [{ content: said(0) }] }), 'model');
+        const [old, earlier] = (await history(builder, thread)).map(({ config }) => config) as [object, object];
+        // Another fork is the newest, and needs nothing of the old checkpoint.
+        const answer = reply({ messages: [{ content: said(0) }] });
+        await builder()
+          .compile({ checkpointer: new MeshSaver(mesh) })
+          .updateState(earlier, answer, 'model');
+        const edit = builder().compile({ checkpointer }).updateState(old, {}, 'model');
         outcomes.add(
           await edit.then(
             () => 'whole',
