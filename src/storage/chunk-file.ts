@@ -178,8 +178,15 @@ class Reader implements ChunkView {
   }
 
   names(after: string, limit: number): string[] {
-    const rows = this.#read(() => this.#names.all(after, Math.min(limit, Number.MAX_SAFE_INTEGER)));
-    return rows.map((row) => row['name'] as string);
+    const rows = this.#read(() => {
+      // A scrub begins here, and must see the file, not what SQLite remembers of it.
+      if (after === '') this.#database.exec('PRAGMA shrink_memory');
+      return this.#names.all(after, Math.min(limit, Number.MAX_SAFE_INTEGER));
+    });
+    const names = rows.map((row) => row['name'] as string);
+    // SQLite does not notice a changed key in its index. Lookups then miss other records too.
+    if (names.every((name, index) => typeof name === 'string' && name > (names[index - 1] ?? after))) return names;
+    throw damaged(this.#path, new Error('its index is out of order'));
   }
 
   async close(): Promise<void> {

@@ -24,7 +24,7 @@ import { withMachineForLog } from '../files/format-1/load.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
 import { createReducers } from '../wiring/machine.ts';
-import { checkRows, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
+import { checkRows, countDamagedChunks, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
@@ -33,7 +33,7 @@ const lostVotes =
 
 /**
  * Checks whether a node can start with the files in `dataDir`. Returns a finding of level `fail` for each file that
- * prevents it. It reads all rows of a validator, and replays its log in memory. It changes no data.
+ * prevents it. It reads all rows and large values of a validator, and replays its log in memory. It changes no data.
  *
  * @example
  * const canStart = (await checkStoredFiles('./node-1')).every(({ level }) => level !== 'fail');
@@ -127,20 +127,40 @@ async function checkState(
   const stores = storesOf(file);
   const rows = await viewChunkFile(stores.rows);
   try {
-    await (await viewChunkFile(stores.values)).close();
     await checkRows(rows, rootIn(file, records));
-    return await replay(file, records, group, identity, new RowTree(new ScratchStore(rows)));
+    const ofValues = await checkValues(stores.values, hasPeers(records, group));
+    return [...(await replay(file, records, group, identity, new RowTree(new ScratchStore(rows)))), ...ofValues];
   } finally {
     await rows.close();
   }
 }
 
-function damagedState(folder: string, error: unknown, records: readonly LogRecord[], group: GroupDefinition): Finding {
+/** Damage in a file that can be opened prevents no start. */
+async function checkValues(file: string, canCopy: boolean): Promise<Finding[]> {
+  const advice = canCopy
+    ? 'The validator copies what it lacks from the others. Check the disk.'
+    : "There is no other validator to copy from, so some values may be unreadable. Put the file back, or use a backup: 'quorate recover'.";
+  const values = await viewChunkFile(file);
+  try {
+    const count = await countDamagedChunks(values);
+    return count === 0 ? [] : [warn(check, `${file} has damaged chunks of large values: ${count}`, advice)];
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return [warn(check, `${file} is damaged`, advice)];
+  } finally {
+    await values.close();
+  }
+}
+
+function hasPeers(records: readonly LogRecord[], group: GroupDefinition): boolean {
   const checkpoint = records.findLast(({ kind }) => kind === 'checkpoint');
-  const { validators } = (checkpoint && decodeStable(checkpoint.bytes))?.proof.head.group ?? group.founders;
+  return ((checkpoint && decodeStable(checkpoint.bytes))?.proof.head.group ?? group.founders).validators.length > 1;
+}
+
+function damagedState(folder: string, error: unknown, records: readonly LogRecord[], group: GroupDefinition): Finding {
   const file = (isQuorateError(error) && error.data['path']) || join(folder, 'rows.db');
   const found = `${messageOf(file)} is damaged or incomplete`;
-  if (validators.length > 1)
+  if (hasPeers(records, group))
     return warn(check, found, 'The validator copies it again from the others. Check the disk.');
   const advice = "There is no other validator to copy it from. Put the file back, or use a backup: 'quorate recover'.";
   return fail(check, found, advice);

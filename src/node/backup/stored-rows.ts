@@ -4,6 +4,7 @@ import { realClock } from '../../base/runtime/clock.ts';
 import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../protocols/coordination/machine/machine.ts';
 import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
+import { requireCounts } from '../../protocols/coordination/values/counted-chunks.ts';
 import { holderOf } from '../../protocols/coordination/values/released-values.ts';
 import { type Hold, ValueStore } from '../../protocols/coordination/values/value-store.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
@@ -91,6 +92,15 @@ const perTurn = 256;
 export async function checkRows(store: PageSource, root: Hash | undefined): Promise<void> {
   let count = 0;
   for (const _ of pagesOf(store, root)) if (++count % perTurn === 0) await wait(0);
+}
+
+/** Reads all large values, and returns how many chunks are damaged. Throws `DATA_DIR_UNUSABLE` for other damage. */
+export async function countDamagedChunks(view: ChunkView): Promise<number> {
+  requireCounts(view);
+  const values = new ValueStore(new ScratchStore(view), realClock);
+  let count = 0;
+  for (const _ of values.check()) if (++count % perTurn === 0) await wait(0);
+  return values.damaged.size;
 }
 
 /** Throws `INVALID_ARGUMENT` unless the pages that came from `source` are all those of the root. */

@@ -14,6 +14,7 @@ import {
   type WriteAheadLog,
 } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
+import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
@@ -34,6 +35,10 @@ export const validatorFiles = (dataDir: string | undefined, durable: boolean): V
     return openChunkFile(await storeFile(dataDir, definition, name));
   },
   removeStore: async (definition, name) => removeChunkFile(await storeFile(dataDir, definition, name)),
+  async salvageValues(definition, keepsDamaged) {
+    const file = await storeFile(dataDir, definition, 'values');
+    await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined);
+  },
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
 });
 

@@ -13,6 +13,8 @@ type NameOf = (node: string) => string;
 
 /** How long forgotten work is reported, and how often a finding is logged, in milliseconds. */
 const hourMs = 3_600_000;
+/** How long damage is reported, also if it was repaired. */
+const dayMs = 24 * hourMs;
 const maxNamed = 3;
 /** Room for a few of the largest values. */
 const fewValuesBytes = 256 << 20;
@@ -31,19 +33,22 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
 /** Any member chooses names, and advice is pasted into a shell. */
 const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
 
+const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
+
 function describeUser({ kind, name, bytes }: StorageUser): string {
   return `${kind === 'uploads' || kind === 'schedules' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */
 function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<Finding> {
-  const { usedBytes, quotaBytes, level, largest, nodes, forgotten, forgottenAt } = usage;
+  const { usedBytes, quotaBytes, level, largest, nodes, forgotten, forgottenAt, limitedBy = [] } = usage;
   if (level !== 'ok') {
     const used = `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;
     const writers = nodes.slice(0, maxNamed).map(({ node, bytes }) => `${nameOf(node)} (${byteSize(bytes)})`);
     const [first] = largest;
     const users = first === undefined ? '' : `; most by ${largest.slice(0, maxNamed).map(describeUser).join(', ')}`;
-    const facts = `${used} are in use${users}${writers.length === 0 ? '' : `; stored by ${writers.join(', ')}`}`;
+    const limit = limitedBy.length === 0 ? '' : `; the quota follows the free space of ${named(limitedBy, nameOf)}`;
+    const facts = `${used} are in use${limit}${users}${writers.length === 0 ? '' : `; stored by ${writers.join(', ')}`}`;
     const advice = `${first === undefined ? 'Delete what is not needed' : howToFree[first.kind](asWord(first.name))}. Or ${raise}.`;
     const refused =
       usedBytes >= quotaBytes * reserveShare * 0.99 ? 'even open work cannot save' : 'new work is refused';
@@ -60,7 +65,7 @@ function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<F
 
 /** Yields the findings about one group's storage, and about the copy of the validator here. Pure. */
 export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
-  const { storage, notUpgraded = [], validators, missingValues = 0 } = status;
+  const { storage, notUpgraded = [], validators } = status;
   if (storage !== undefined) yield* ofUsage(storage, now, nameOf);
   const old = notUpgraded.filter((id) => validators.includes(id)).map(nameOf);
   // While none is upgraded, nothing is half done. A new group is in that state for a moment.
@@ -73,10 +78,28 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
       'Upgrade and start them, one at a time. Until then, the former rules and limits apply.',
     );
   }
-  if (missingValues > 0) {
+  const full = storage?.fullDisks?.filter((id) => validators.includes(id)) ?? [];
+  if (full.length > 0) {
+    const advice = `Free some disk space on ${named(full, nameOf)}, or replace the validator. The others decide while they are a quorum, but tolerate fewer failures.`;
+    yield warn('disks', `these validators have reported a full disk: ${named(full, nameOf)}`, advice);
+  }
+  yield* ofOwnCopy(status, now);
+}
+
+function* ofOwnCopy({ missingValues = 0, lostValues = 0, damagedAt }: OrderingStatus, now: number): Generator<Finding> {
+  if (lostValues > 0) {
+    const found = `large values, or chunks of them, are damaged or missing here, and no running validator has them: ${lostValues.toLocaleString('en-US')}`;
+    const advice =
+      "Reading those values fails. Start the validators that are down. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";
+    yield fail('values', found, advice);
+  } else if (missingValues > 0) {
     const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;
     const advice = 'It fetches them by itself. Stop no other validator until then. If this lasts, check its network.';
     yield warn('values', found, advice);
+  }
+  if (damagedAt !== undefined && now - damagedAt < dayMs) {
+    const found = `the validator here found damage in its files ${duration(Math.max(0, now - damagedAt))} ago`;
+    yield warn('damage', found, 'It repairs that from the other validators, where they have a copy. Check the disk.');
   }
 }
 

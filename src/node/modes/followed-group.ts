@@ -18,6 +18,7 @@ import {
   validatorRole,
 } from '../../protocols/coordination/group/seats.ts';
 import { requireReach, statusOf, trustOf } from '../../protocols/coordination/group/status.ts';
+import { isFullDisk } from '../../protocols/coordination/group/validator-seat.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -249,6 +250,7 @@ export class FollowedGroup<Custom> {
       this.#stopWitnessing?.();
       this.#stopWitnessing = undefined;
     }
+    if (this.#isValidator && event.kind === 'failed' && isFullDisk(event.error)) void this.#declare();
     if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) this.#onSeat?.();
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
@@ -272,8 +274,11 @@ export class FollowedGroup<Custom> {
     this.#declaring = new AbortController();
     const { signal } = this.#declaring;
     await declare(this.#tools, withFormatMachine(this.#machines), this.#stopping.signal);
-    const quota = this.#assembly.options.coordination.quotaBytes ?? this.#host.room;
-    if (quota !== undefined) await declareQuota(this.#tools, quota, signal);
+    const [ordering, chosenBytes] = [this.#ordering, this.#assembly.options.coordination.quotaBytes];
+    if (chosenBytes === undefined && this.#host.room === undefined) return;
+    const room = async () => this.#host.room?.();
+    const hasRunOut = (): boolean => isFullDisk(ordering.failure);
+    await declareQuota(this.#tools, { chosenBytes, room, hasRunOut, f: ordering.group?.f ?? 0 }, signal);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

@@ -27,6 +27,8 @@ export function reportGroupEvent<Custom>(
   } else if (event.kind === 'repairing') {
     const message = 'The stored state of this validator is damaged. It checks all of it, and copies what it lacks.';
     logger.warn(message, { reason: event.error.message });
+  } else if (event.kind === 'damaged') {
+    logger.warn('A large value is damaged on the disk of this validator. It asks the others for it. Check the disk.');
   } else if (event.kind === 'rivalry') {
     reportRivalry(assembly, event.rivalry, name);
   } else if (event.kind === 'switched') {

@@ -78,8 +78,12 @@ export interface OrderingStatus {
   readonly notUpgraded?: readonly NodeId[] | undefined;
   /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
   readonly copying?: { readonly bytes: number } | undefined;
-  /** How many large values the validator here has yet to fetch. */
+  /** How many large values, or damaged chunks of them, the validator here has yet to fetch. */
   readonly missingValues?: number | undefined;
+  /** How many of those no other running validator has either. */
+  readonly lostValues?: number | undefined;
+  /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
+  readonly damagedAt?: number | undefined;
 }
 
 export interface RivalGroup {

@@ -73,6 +73,16 @@ export class PageCollector {
     };
   }
 
+  /** The pages that the live tree has replaced, and that are not deleted yet. */
+  get deadPages(): number {
+    return this.#diedAt.size;
+  }
+
+  /** See `PageScrub.check`. */
+  check(): Generator<number, void> {
+    return this.#scrub.check();
+  }
+
   /** Deletes some dead pages. Returns true if more may follow at once. Throws `DATA_DIR_UNUSABLE`. */
   collect(): boolean {
     return this.#collect(this.#waiting.keys(), workPerCall);

@@ -4,6 +4,7 @@
  */
 import type { Hash } from '../chunk-store.ts';
 import { type Child, childIndex, isLeaf, type Page } from './page.ts';
+import { defaultPageBytes } from './page-edits.ts';
 import type { RowTree } from './row-tree.ts';
 import { checkedPage, type Place, placeOf, readPage, readPageBytes } from './stored-pages.ts';
 
@@ -60,6 +61,14 @@ export class PageScrub {
       this.#isDue = false;
     }
     return this.#isHurried || this.#isDue || this.#suspects.length > 0 ? hurriedMs : usualMs;
+  }
+
+  /** Walks the live tree at once, and yields about the bytes that each step has read. Throws at a damaged page. */
+  *check(): Generator<number, void> {
+    for (let from: string | undefined = ''; from !== undefined; yield pagesPerStep * defaultPageBytes) {
+      const { top } = this.#tree;
+      from = top === undefined ? undefined : this.#checkLeaves(top, from);
+    }
   }
 
   /** Returns true if it found much garbage. */

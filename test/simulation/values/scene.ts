@@ -18,6 +18,7 @@ import { coordinationParameters } from '../../../src/protocols/coordination/mach
 import { reservationMs } from '../../../src/protocols/coordination/machine/values-reducer.ts';
 import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { shapeOf } from '../../../src/protocols/coordination/values/chunk-tree.ts';
 import { assemble } from '../../../src/protocols/coordination/values/tree-walk.ts';
 import { quorum } from '../../../src/protocols/pbft/quorum.ts';
 import { hashOf } from '../../../src/storage/chunk-store.ts';
@@ -114,6 +115,16 @@ export class Scene implements Disposable {
     }
   }
 
+  /** Changes one chunk of a value on a disk, or loses a record. */
+  damageOne(id: NodeId, value: Uint8Array, what: 'data' | 'list' | 'lost chunk' | 'lost count', index = 0): void {
+    const { values } = this.diskOf(id).files;
+    const { reference, chunk } = cutNow(encodeLarge('It', value));
+    const hash = what === 'list' ? reference.hash : shapeOf(chunk(reference.hash)!)!.parts[index]!.hash;
+    this.#damaged.add(id);
+    if (what.startsWith('lost')) values.delete(what === 'lost count' ? `${hash}n` : hash);
+    else values.put(hash, values.get(hash)!.with(5, values.get(hash)![5]! ^ 1));
+  }
+
   /** Returns true if the value would survive a crash of this node. */
   async has(id: NodeId, value: Uint8Array): Promise<boolean> {
     const { values } = this.diskOf(id).files;
@@ -170,12 +181,8 @@ export class Scene implements Disposable {
     const { world, validators } = this;
     this.crashesAt = () => false;
     await this.restarting(world.settled(Promise.resolve()));
-    await world.run(40_000);
-    // Damage is found by reading.
-    for (const id of validators.filter((one) => this.#damaged.has(one))) {
-      for (const key of this.model.keys()) await world.settled(this.read(key, this.node(id)), 600_000);
-      await world.run(40_000);
-    }
+    // A scrub comes once a minute.
+    await world.run(this.#damaged.size > 0 ? 80_000 : 40_000);
     for (const id of validators) {
       expect([this.node(id).ordering.failure?.message, this.missingAt(id)]).toEqual([undefined, 0]);
       for (const [key, value] of this.model) expect(await this.has(id, value), `${key} at ${id}`).toBe(true);

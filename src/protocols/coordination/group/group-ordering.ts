@@ -286,6 +286,11 @@ export class GroupOrdering implements Ordering {
     return (this.validator ?? this.#seat.learner)?.copiedBytes;
   }
 
+  /** When damage was last found in the stores of this node's validator, on the wall clock. */
+  get damagedAt(): number | undefined {
+    return this.#seat.stores.damagedAt;
+  }
+
   get failure(): QuorateError | undefined {
     return this.#seat.failure;
   }
@@ -385,6 +390,7 @@ export class GroupOrdering implements Ordering {
       stores: {
         openStore: (definition, name) => vacated.then(() => stores.openStore(definition, name)),
         removeStore: (definition, name) => stores.removeStore(definition, name),
+        salvageValues: stores.salvageValues?.bind(stores),
       },
       pages: this.#state.pages,
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,

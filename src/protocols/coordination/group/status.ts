@@ -13,7 +13,8 @@ import type { GroupOrdering } from './group-ordering.ts';
 export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
   const { definition, group, pending, waitingMs, present, validator, failure, rivalry, copiedBytes } = ordering;
   const replica = validator?.replica.status();
-  const missingValues = group?.validators.includes(ordering.self) === true ? (validator?.values.missing ?? 0) : 0;
+  const values = group?.validators.includes(ordering.self) === true ? validator?.values : undefined;
+  const [missingValues, lostValues, { damagedAt }] = [values?.missing ?? 0, values?.lost ?? 0, ordering];
   return {
     rival: rivalry && {
       group: rivalry.other.group,
@@ -45,6 +46,8 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
           },
     failure: failure?.message,
     ...(missingValues > 0 && { missingValues }),
+    ...(lostValues > 0 && { lostValues }),
+    ...(damagedAt !== undefined && { damagedAt }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };
 }

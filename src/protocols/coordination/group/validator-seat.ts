@@ -34,6 +34,8 @@ export type SeatEvent =
   | { readonly kind: 'replica'; readonly event: ReplicaEvent }
   /** A store is damaged. The replica starts again, and repairs it. */
   | { readonly kind: 'repairing'; readonly error: QuorateError }
+  /** A chunk of a large value is damaged. The replica goes on, and fetches it again. */
+  | { readonly kind: 'damaged' }
   | { readonly kind: 'failed'; readonly error: QuorateError };
 
 export interface SeatParts {
@@ -67,6 +69,8 @@ const shortages: ReadonlySet<string | undefined> = new Set([...fullDisk, 'EMFILE
 const retryMs = 5_000;
 /** Votes for different validators within this time count as simultaneous. Milliseconds; a guess. */
 const contestMs = 5_000;
+/** Damaged chunks that are found within this many milliseconds of each other are one event. */
+const sameDamageMs = 60_000;
 
 export class ValidatorSeat {
   readonly stores: SeatStores;
@@ -130,8 +134,14 @@ export class ValidatorSeat {
       this.#learner ??= this.#makeLearner(definition);
       this.#learner.want();
     }
-    const isReady = (this.#validator ?? this.learner)?.holds(seq) === true;
-    return { isReady, bytes: this.stores.bytes, failure: this.#failure?.message ?? this.#learner?.failure };
+    const replica = this.#validator ?? this.learner;
+    const isReady = replica?.holds(seq) === true;
+    return {
+      isReady,
+      checkedBytes: replica?.checkedBytes,
+      bytes: this.stores.bytes,
+      failure: this.#failure?.message ?? this.#learner?.failure,
+    };
   }
 
   forget(peer: NodeId): void {
@@ -210,7 +220,14 @@ export class ValidatorSeat {
     const tree = new RowTree(stores.rows);
     const machine = this.#migrating === undefined ? makeMachine(tree) : await this.#migrating(tree);
     const servedAt = (): number => this.stores.servedAt;
-    return { tools, definition, machine, stores, pages, hasPeers, servedAt, submit } satisfies Partial<ValidatorParts>;
+    const own = { hasPeers, servedAt, onDamage: () => this.#onDamagedChunk() };
+    return { tools, definition, machine, stores, pages, submit, ...own } satisfies Partial<ValidatorParts>;
+  }
+
+  #onDamagedChunk(): void {
+    const { damagedAt = Number.NEGATIVE_INFINITY } = this.stores;
+    this.stores.noteDamage();
+    if (this.#parts.tools.clock.wallNow() - damagedAt > sameDamageMs) this.#parts.onEvent({ kind: 'damaged' });
   }
 
   #makeLearner(definition: GroupDefinition): Learner {
@@ -240,6 +257,7 @@ export class ValidatorSeat {
     const now = this.#parts.tools.clock.now();
     const isRepeated = now < (this.#damagedAt ?? Number.NEGATIVE_INFINITY) + retryMs;
     this.#damagedAt = now;
+    this.stores.noteDamage();
     if (isRepeated) return false;
     this.#validator?.stop();
     this.#validator = undefined;

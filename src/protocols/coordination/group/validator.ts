@@ -7,7 +7,6 @@ import { Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
@@ -21,6 +20,8 @@ import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
 import type { GroupFrame } from './frames.ts';
+import { DiskCheck } from './state/disk-check.ts';
+import { Reclaimer } from './state/reclaimer.ts';
 import { RowKeeper, type RowKeeperParts } from './state/row-keeper.ts';
 import type { Stores } from './state/stores.ts';
 import type { GroupTools } from './traffic.ts';
@@ -38,6 +39,8 @@ export interface ValidatorParts
   /** Orders a command from this node. */
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly onEvent: (event: ReplicaEvent) => void;
+  /** Called for each chunk of a large value that is found damaged. */
+  readonly onDamage: () => void;
   readonly onFailed: (error: QuorateError) => void;
 }
 
@@ -58,6 +61,8 @@ export class Validator {
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
   readonly #rows: RowKeeper;
+  readonly #check: DiskCheck;
+  readonly #reclaimer: Reclaimer;
   #isStopped = false;
   /** This disk has had everything of this sequence. */
   #heldUpTo = -1;
@@ -102,7 +107,18 @@ export class Validator {
         after: (value, limit) => (this.replica.state.isDamaged ? [] : values.after(value, limit)),
         listen: (listener) => values.listen(listener),
       },
+      isStateWhole: () => !this.replica.state.isDamaged,
+      onDamage: parts.onDamage,
       onFailed: (error) => this.replica.fail(error),
+    });
+    this.#check = new DiskCheck(clock, () => [this.#rows.check(), this.values.check()]);
+    this.#reclaimer = new Reclaimer({
+      clock,
+      interval: parameters.checkpointInterval,
+      deadPages: () => this.#rows.deadPages,
+      rank: () => this.#rank,
+      tick: () => parts.submit(tickCommand),
+      onError: parts.tools.onError,
     });
   }
 
@@ -111,6 +127,7 @@ export class Validator {
     if (this.#isStopped) return;
     this.#rows.start();
     this.values.onReplaced();
+    this.#reclaimer.onExecuted(this.replica.state.replicated.executed, this.#parts.machine.storedBytes);
     this.#planTick();
   }
 
@@ -118,6 +135,8 @@ export class Validator {
     this.#tick.cancel();
     this.#tickFor = undefined;
     this.#isStopped = true;
+    this.#check.stop();
+    this.#reclaimer.stop();
     this.#rows.stop();
     this.values.stop();
     this.replica.stop();
@@ -167,20 +186,31 @@ export class Validator {
     }));
   }
 
-  /** Returns true if this replica has executed `seq`, and has all that the state then referred to. Ask again if not. */
+  /** Returns true if this replica has executed `seq`, and has a sound copy of all that it referred to. Ask again if not. */
   holds(seq: number): boolean {
     const { executed } = this.replica.state.replicated;
     const hasValues = this.size()?.hasValues;
-    if (hasValues === false) this.#heldUpTo = executed;
-    else if (hasValues && this.#heldUpTo < seq && seq <= executed && !this.#isCompleting) {
-      this.#isCompleting = true;
-      const completed = this.values.complete().then(() => {
-        this.#heldUpTo = executed;
-        this.#isCompleting = false;
-      });
-      ignorePromise(completed); // It rejects only when this validator stops.
+    const { isFresh } = this.#check;
+    if (hasValues === false && isFresh) this.#heldUpTo = executed;
+    const isHeld = isFresh && this.#heldUpTo >= seq;
+    if (hasValues !== undefined && !isHeld && seq <= executed && !this.#isCompleting) void this.#complete(executed);
+    return isHeld;
+  }
+
+  /** What was read so far to answer `holds`. */
+  get checkedBytes(): number {
+    return this.#check.checkedBytes;
+  }
+
+  async #complete(seq: number): Promise<void> {
+    this.#isCompleting = true;
+    try {
+      await this.#check.run(() => this.values.complete());
+      this.#heldUpTo = seq;
+      this.#isCompleting = false;
+    } catch (error) {
+      if (!this.#isStopped) this.replica.fail(error);
     }
-    return this.#heldUpTo >= seq;
   }
 
   /** Reads the machine outside of the agreement. A failed disk stops the replica here too. */
@@ -220,6 +250,7 @@ export class Validator {
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === 'executed') {
       for (const happened of this.#application.take(event.seq)) this.events.publish(happened);
+      this.#reclaimer.onExecuted(event.seq, this.#parts.machine.storedBytes);
       // A batch handles a limited number of deadlines. If some are left, the next tick must not wait.
       if (this.#tickFor !== undefined && this.#tickFor <= event.time) this.#tickFor = undefined;
       this.#planTick();
@@ -264,13 +295,18 @@ export class Validator {
     if (due !== undefined && isValidator(this.group, this.replica.state.self)) this.#wakeFor(due, 0);
   }
 
-  #wakeFor(due: number, leastMs: number): void {
-    const { clock, identity } = this.#parts.tools;
+  /** This validator's place after the primary, or Infinity if it is none. */
+  get #rank(): number {
     const { validators } = this.group;
-    const primary = validators.indexOf(primaryOf(this.group, this.replica.state.view));
-    const rank = (validators.indexOf(identity.id) - primary + validators.length) % validators.length;
+    const { self, view } = this.replica.state;
+    const [own, primary] = [validators.indexOf(self), validators.indexOf(primaryOf(this.group, view))];
+    return own < 0 ? Number.POSITIVE_INFINITY : (own - primary + validators.length) % validators.length;
+  }
+
+  #wakeFor(due: number, leastMs: number): void {
+    const { clock } = this.#parts.tools;
     this.#tickFor = due;
-    const waitMs = Math.max(leastMs, Math.max(0, due - this.replica.time) + rank * tickStepMs);
+    const waitMs = Math.max(leastMs, Math.max(0, due - this.replica.time) + this.#rank * tickStepMs);
     this.#tick.set(clock.now() + waitMs);
   }
 

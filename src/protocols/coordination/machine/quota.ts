@@ -1,4 +1,5 @@
 /** What the quota admits. All shares are fractions of it, and the same at every replica. */
+import { maxFaulty, quorum } from '../../pbft/quorum.ts';
 import type { Totals } from './accounts.ts';
 import type { Need } from './row-reducer.ts';
 
@@ -26,6 +27,25 @@ export function limitFor(need: Need, totals: Totals, ofNode: () => number): numb
   return totals.bytes > common && ofNode() <= fairShare(totals) ? totals.quota : common;
 }
 
-/** Returns the smallest declared quota, leaving out as many as could come from malicious validators. */
-export const quotaAmong = (declared: readonly number[]): number | undefined =>
-  declared.toSorted((a, b) => a - b)[Math.floor((declared.length - 1) / 3)];
+export interface Declared {
+  readonly bytes: number;
+  /** True if it follows from the validator's room, and false if an operator chose it. */
+  readonly isMeasured: boolean;
+}
+
+/**
+ * Returns the most that a quorum of the `n` validators can hold, so one full disk stops only its own validator. A chosen
+ * quota binds all, but as many are left out as could come from malicious validators. `declared` is not empty.
+ *
+ * `f` is the word of one validator. Whatever it says, the malicious ones are left out.
+ */
+export function quotaAmong(declared: readonly Declared[], n: number, f: number): number {
+  const nth = (index: number, all: number[]): number => all.sort((a, b) => a - b)[index] as number;
+  const needless = Math.min(n - quorum(n, Math.min(f, maxFaulty(n))), declared.length - 1);
+  const ofQuorum = nth(
+    needless,
+    declared.map(({ bytes }) => bytes),
+  );
+  const chosen = declared.map(({ bytes, isMeasured }) => (isMeasured ? Number.POSITIVE_INFINITY : bytes));
+  return Math.min(ofQuorum, nth(maxFaulty(declared.length), chosen));
+}

@@ -11,7 +11,14 @@ import { knownNode, whole } from './shapes.ts';
 import { rowsFormat } from './snapshot.ts';
 
 /** A validator says how much its disk can hold. It repeats that when the validators change. */
-const commands = v.strictObject({ kind: v.literal('storage.quota'), bytes: whole(1, 2 ** 50) });
+const commands = v.strictObject({
+  kind: v.literal('storage.quota'),
+  bytes: whole(1, 2 ** 50),
+  /** Without it, the quota counts as chosen. */
+  room: v.optional(v.strictObject({ isMeasured: v.boolean(), isFull: v.boolean(), f: whole() })),
+});
+/** The first format that knows `room`. */
+export const roomFormat = 7;
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('storage.usage') }),
   /** Has an empty answer. Formats before `format` refuse it. Without that field, only format 5 does. */
@@ -36,15 +43,25 @@ export const usageSchema = v.object({
   byNode: v.array(v.tuple([knownNode, whole()])),
   /** [reducer, queue or workflow or map, bytes], the largest first. A sum may leave out nodes that hold little of it. */
   byName: v.array(v.tuple([v.string(), v.string(), whole()])),
+  /** The validators that have declared a full disk, and those whose room bounds the quota. Absent if there are none. */
+  fullDisks: v.optional(v.array(knownNode)),
+  limitedBy: v.optional(v.array(knownNode)),
 });
 export type Usage = v.InferOutput<typeof usageSchema>;
 
 /** Says that the usage is worth reading again: it has moved far or across the level of warnings, or work was refused. */
 export const usageTopic = 'storage/usage';
 
-const declared = table<[validator: NodeId], number>('storage.quota');
+type Declaration = number | readonly [bytes: number, isMeasured: boolean, isFull: boolean];
+const declared = table<[validator: NodeId], Declaration>('storage.quota');
 const maxAccountsRead = 256;
 const maxListed = 10;
+
+const declarationsIn = (rows: RowReader) =>
+  Array.from(rows.range(declared, []), ([[node], row]) => {
+    const [bytes, isMeasured, isFull] = typeof row === 'number' ? [row, false, false] : row;
+    return { node, bytes, isMeasured, isFull };
+  });
 
 export class StorageReducer implements RowReducer<Command, Query> {
   readonly name = 'storage';
@@ -57,6 +74,7 @@ export class StorageReducer implements RowReducer<Command, Query> {
   }
 
   since(request: Command | Query): number {
+    if (request.kind === 'storage.quota' && request.room !== undefined) return roomFormat;
     return (request.kind === 'storage.ready' && request.format) || rowsFormat;
   }
 
@@ -64,11 +82,12 @@ export class StorageReducer implements RowReducer<Command, Query> {
     return 'end';
   }
 
-  apply({ bytes }: Command, { rows, client, validators }: RowCommandContext): Answer {
+  apply({ bytes, room }: Command, { rows, client, validators, emit }: RowCommandContext): Answer {
     if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
-    rows.put(declared, [client], bytes, { node: client, name: 'quota' });
+    rows.put(declared, [client], room ? [bytes, room.isMeasured, room.isFull] : bytes, { node: client, name: 'quota' });
     for (const [[node]] of rows.range(declared, [])) if (!validators.includes(node)) rows.delete(declared, [node]);
-    this.#totals.quota = quotaAmong([...rows.range(declared, []).map(([, quota]) => quota)]) ?? bytes;
+    this.#totals.quota = quotaAmong(declarationsIn(rows), validators.length, room?.f ?? validators.length);
+    if (room !== undefined) emit(usageTopic, true);
     return done(this.#totals.quota);
   }
 
@@ -82,8 +101,15 @@ export class StorageReducer implements RowReducer<Command, Query> {
       (node) => [node, bytesOfNode(rows, this.#totals, node)] as const,
     );
     const { lastAccount, announced, recent, ...totals } = this.#totals;
+    const all = declarationsIn(rows);
+    const fullDisks = all.filter(({ isFull }) => isFull).map(({ node }) => node);
+    const limitedBy = all
+      .filter(({ isMeasured, bytes }) => isMeasured && bytes === totals.quota)
+      .map(({ node }) => node);
     return done({
       ...totals,
+      ...(fullDisks.length > 0 && { fullDisks }),
+      ...(limitedBy.length > 0 && { limitedBy }),
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),
       byName: byName.sort((a, b) => b[2] - a[2] || byText(a[1], b[1])).slice(0, maxListed),
     });

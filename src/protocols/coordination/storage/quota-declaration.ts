@@ -4,7 +4,7 @@ import { pause } from '../../../base/runtime/clock.ts';
 import { accepted, understood } from '../client/answers.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import { leastQuotaBytes, mostQuotaBytes, reserveShare } from '../machine/quota.ts';
-import { usageSchema } from '../machine/storage-reducer.ts';
+import { roomFormat, usageSchema } from '../machine/storage-reducer.ts';
 import { formatMachine } from '../primitives/state-machines/format-machine.ts';
 import { topicOf } from '../primitives/state-machines/reducer.ts';
 
@@ -14,6 +14,8 @@ export const overhead = 2;
 const lookMs = 30_000;
 /** The least change of the quota that is worth a command. */
 const worthDeclaring = 0.05;
+/** A disk with less free space counts as full. */
+const fullBytes = 1 << 20;
 
 /** What limits a validator. Either may be `Infinity`. */
 export interface Room {
@@ -28,15 +30,45 @@ export function quotaFor({ freeDiskBytes, memoryBytes }: Room, usedBytes = 0): n
   return Math.floor(Math.min(Math.max(bytes, leastQuotaBytes), mostQuotaBytes));
 }
 
-/** A fixed quota, or a function that measures the room. It resolves with undefined while that is unknown. */
-export type QuotaSource = number | (() => Promise<Room | undefined>);
+export interface QuotaSource {
+  /** The quota in the options. */
+  readonly chosenBytes: number | undefined;
+  /** Resolves with undefined while the room is unknown. */
+  readonly room: () => Promise<Room | undefined>;
+  /** True while a full disk keeps the validator from running. A user's disk quota shows only in this way. */
+  readonly hasRunOut: () => boolean;
+  readonly f: number;
+}
+
+const noRoom: Room = { freeDiskBytes: 0, memoryBytes: Number.POSITIVE_INFINITY };
 
 /** Declares the quota once the group has one, and again when the room has changed, until `signal` aborts. */
 export async function declareQuota(tools: CoordinationTools, source: QuotaSource, signal: AbortSignal): Promise<void> {
   const { client, clock } = tools;
+  const { chosenBytes, f } = source;
   const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
-  const declare = async (bytes: number): Promise<unknown> =>
-    accepted(await client.repeat({ kind: 'storage.quota', bytes }, persistence));
+  let [usedBytes, last] = [0, { bytes: 0, isFull: false, knowsRoom: false }];
+  const look = async (): Promise<void> => {
+    const hasRunOut = source.hasRunOut();
+    const room = hasRunOut ? noRoom : await source.room();
+    const quota = (): number | undefined => chosenBytes ?? (room && quotaFor(room, usedBytes));
+    const guess = quota();
+    if (guess === undefined) return;
+    const isFull = room !== undefined && room.freeDiskBytes < fullBytes;
+    const knowsRoom =
+      last.knowsRoom || (await client.retry((within) => client.hasFormat(roomFormat, within), persistence));
+    // In format 6 the smallest quota counts, also that of a validator which has stopped.
+    if (hasRunOut && !knowsRoom) return;
+    const isSame = isFull === last.isFull && knowsRoom === last.knowsRoom;
+    if (isSame && Math.abs(guess - last.bytes) < last.bytes * worthDeclaring) return;
+    if (chosenBytes === undefined) {
+      const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
+      usedBytes = understood(usageSchema, accepted(answer)).bytes;
+    }
+    last = { bytes: quota() ?? guess, isFull, knowsRoom };
+    const more = knowsRoom && { room: { isMeasured: chosenBytes === undefined, isFull, f } };
+    accepted(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
+  };
   try {
     await client.until({
       topic: topicOf(formatMachine.name),
@@ -44,15 +76,7 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
       everyMs: 10 * lookMs,
       signal,
     });
-    if (typeof source === 'number') return void (await declare(source));
-    for (let declared = 0, usedBytes = 0; ; await pause(clock, lookMs, signal)) {
-      const room = await source();
-      if (room === undefined || Math.abs(quotaFor(room, usedBytes) - declared) < declared * worthDeclaring) continue;
-      const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
-      usedBytes = understood(usageSchema, accepted(answer)).bytes;
-      declared = quotaFor(room, usedBytes);
-      await declare(declared);
-    }
+    for (; ; await pause(clock, lookMs, signal)) await look();
   } catch (error) {
     // These are expected: the mesh has stopped, or this node is no longer a validator.
     const isOver = signal.aborted || isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');

@@ -62,6 +62,8 @@ function describeUsage(usage: Usage, now: number): StorageUsage {
     forgotten,
     forgottenAt: forgottenAt || undefined,
     refusedAt: refusedAt || undefined,
+    ...(usage.fullDisks && { fullDisks: usage.fullDisks }),
+    ...(usage.limitedBy && { limitedBy: usage.limitedBy }),
   };
 }
 

@@ -20,6 +20,10 @@ export interface StorageUsage {
   readonly forgottenAt: number | undefined;
   /** When a write was last refused for lack of room, in milliseconds since 1970. */
   readonly refusedAt: number | undefined;
+  /** The validators whose disk was full when they last looked, if there are any. */
+  readonly fullDisks?: readonly NodeId[];
+  /** The validators whose free disk or memory sets the quota. Absent if it was chosen. */
+  readonly limitedBy?: readonly NodeId[];
 }
 
 export interface StorageUser {

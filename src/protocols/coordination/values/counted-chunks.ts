@@ -6,9 +6,10 @@
  * consistent, and the store keeps the writes of one synchronous run together, so a crash needs no repair.
  *
  * Records: `<hash>` is a chunk, and `<hash>n` its `Tally`. `q<number>` is a list that lost its last referrer, and `q`
- * has the bounds of those numbers.
+ * has the bounds of those numbers. `q!` says that records were lost.
  */
 import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import { type ChunkStore, type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import { type Shape, shapeOf } from './chunk-tree.ts';
 
@@ -28,10 +29,19 @@ interface Watch extends Disposable {
   wasDeleted: boolean;
 }
 
-/** Further damaged chunks are found again when they are read. */
+/** More are not repaired one by one: the store counts as damaged. */
 const maxDamaged = 10_000;
 /** Storing a chunk reads its tally four times. This many are remembered: those of the largest value, as a rule. */
 const maxRemembered = 16_384;
+
+const brokenMark = 'q!';
+
+/** Throws what `isDamage` recognizes if the counts in this store were found wrong. Only its chunks are of use then. */
+export function requireCounts(store: Pick<ChunkStore, 'has'>): void {
+  if (!store.has(brokenMark)) return;
+  const message = 'The store of large values is damaged: records are missing or changed. Check the disk.';
+  throw new QuorateError('DATA_DIR_UNUSABLE', message, { reason: 'damaged' });
+}
 
 export class CountedChunks {
   readonly #store: ChunkStore;
@@ -54,11 +64,35 @@ export class CountedChunks {
   get(hash: Hash): Uint8Array | undefined {
     const chunk = this.#store.get(hash);
     if (chunk !== undefined && hashOf(chunk) === hash) return chunk;
-    if (!this.#damaged.has(hash) && this.#damaged.size < maxDamaged && this.#tally(hash).stored !== undefined) {
+    if (!this.#damaged.has(hash) && this.#tally(hash).stored !== undefined) {
+      if (this.#damaged.size === maxDamaged) this.#giveUp();
       this.#damaged.add(hash);
       this.#onDamage();
     }
     return undefined;
+  }
+
+  /** Reads a chunk that should be stored, and the counts of its parts. Returns the bytes read. */
+  check(hash: Hash): number {
+    const chunk = this.#readTally(hash).stored && this.get(hash);
+    if (chunk !== undefined && chunk[0] !== 0)
+      for (const part of shapeOf(chunk)?.parts ?? []) this.checkCounted(part.hash);
+    return chunk?.length ?? 0;
+  }
+
+  /** Throws what `isDamage` recognizes if a chunk that has a referrer is not counted. */
+  checkCounted(hash: Hash): void {
+    if (this.#readTally(hash).referrers === 0) this.#giveUp();
+  }
+
+  /** Returns false for a chunk that was rescued from a damaged file, until a value has it. */
+  isCounted(hash: Hash): boolean {
+    return this.#store.has(`${hash}n`);
+  }
+
+  #giveUp(): void {
+    this.#store.put(brokenMark, new Uint8Array());
+    requireCounts(this.#store);
   }
 
   /** Describes a stored chunk without reading it. */

@@ -107,7 +107,7 @@ export class GroupValues implements ValueCarrier {
   }
 
   /** Returns the keeper for a validator of this node. */
-  keeperOf(kept: Pick<KeeperParts, 'store' | 'values' | 'onFailed'>): ValueKeeper {
+  keeperOf(kept: Omit<KeeperParts, 'clock' | 'graceMs' | 'known' | 'supply'>): ValueKeeper {
     return new ValueKeeper({
       ...kept,
       clock: this.#parts.clock,

@@ -41,6 +41,8 @@ export class LocalValues implements ValueCarrier {
         fetch: localFirst(this.#pacer, (hash) => this.#uploaded(hash), undefined, signal),
         isExhausted: () => true,
       }),
+      isStateWhole: () => true,
+      onDamage: () => undefined,
       onFailed: (error) => onError(error, 'keeping large values'),
     });
   }

@@ -3,7 +3,8 @@
  * was released. Agreement never waits for any of this.
  *
  * It follows the machine's changes, and remembers a bounded number of them. Whatever that misses (a restart, a state
- * transfer, an overflow, a failed fetch) is found by a sweep, which compares the machine with the disk.
+ * transfer, an overflow, a failed fetch) is found by a sweep, which compares the machine with the disk. A
+ * scrub finds damaged chunks, and a sweep fetches those too.
  */
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { stopped } from '../../../base/errors.ts';
@@ -17,6 +18,7 @@ import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
 import { keyOf } from './carrier.ts';
 import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
 import type { FetchChunks, Flaw } from './tree-walk.ts';
+import { type Round, scrubForEver } from './value-scrub.ts';
 import { ValueStore } from './value-store.ts';
 
 /** How long an upload waits for this replica to execute its reservation, in milliseconds. */
@@ -41,6 +43,10 @@ export interface KeeperParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | '
   readonly values: MachineValues;
   /** Asks `first`, if given, and then the validators. */
   readonly supply: (first: NodeId | undefined, signal: AbortSignal) => Supply;
+  /** False while the rows are being repaired. `values` then knows none. */
+  readonly isStateWhole: () => boolean;
+  /** Called for each chunk that is found damaged. */
+  readonly onDamage: () => void;
   /** Called once, if the disk fails. The keeper has then stopped. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -63,6 +69,11 @@ export class ValueKeeper {
   readonly #recent = new Map<string, ValueReference>();
   #fetchers = 0;
   #missing = 0;
+  /** What no validator had in the last sweep. */
+  #lost = 0;
+  /** True once a sweep has left nothing that could be fetched. */
+  #isSettled = false;
+  #isScrubbing = false;
   #isSweeping = false;
   /** When the next sweep is due. */
   #sweepAt = Number.POSITIVE_INFINITY;
@@ -74,7 +85,10 @@ export class ValueKeeper {
     const { clock, values } = parts;
     const { signal } = this.#stopping;
     this.#parts = parts;
-    this.#store = new ValueStore(parts.store, clock, () => this.#sweepIn(this.#retryMs));
+    this.#store = new ValueStore(parts.store, clock, () => {
+      parts.onDamage();
+      this.#sweepIn(firstRetryMs);
+    });
     this.#released = new ReleasedValues({ ...parts, store: this.#store, signal, onError: this.#fail });
     this.#pacer = new Pacer(clock);
     this.#alarm = new Alarm(clock, () => this.#sweep().catch(this.#fail));
@@ -83,12 +97,32 @@ export class ValueKeeper {
 
   /** The number of used values that this disk lacks, and of damaged chunks. An upload on its way does not count. */
   get missing(): number {
-    return this.#missing + this.#store.damaged;
+    return this.#missing + this.#store.damaged.size;
+  }
+
+  /** How many of those no other validator has either. */
+  get lost(): number {
+    return Math.min(this.#lost, this.missing);
   }
 
   /** Call it at the start, and whenever the machine's state was replaced. */
   onReplaced(): void {
+    this.#isSettled = false;
     this.#sweepIn(0);
+    if (this.#isScrubbing) return;
+    this.#isScrubbing = true;
+    scrubForEver(this.#parts.clock, () => this.#scrubRound(), this.#stopping.signal).catch(this.#fail);
+  }
+
+  /** Returns one round of reading all that is on disk. `complete` then waits for the repairs. */
+  check(): Round {
+    return this.#store.check();
+  }
+
+  /** The first round keeps all rescued chunks, because the replica may not have replayed its log yet. */
+  #scrubRound(): Round {
+    const wasSettled = this.#isSettled;
+    return this.#store.check(() => wasSettled && this.#isSettled);
   }
 
   /** Returns a chunk if it is here and sound. */
@@ -229,12 +263,15 @@ export class ValueKeeper {
     await this.#pacer.run(this.#findReleased(), signal);
     this.#missing = await this.#pacer.run(this.#countMissing(), signal);
     const costMs = clock.now() - began;
-    const repairs = supply(undefined, signal);
+    const [repairs, asked] = [supply(undefined, signal), [...this.#store.damaged]];
     await this.#store.repair(repairs.fetch, signal);
+    const lostChunks = repairs.isExhausted() ? asked.filter((hash) => this.#store.damaged.has(hash)).length : 0;
     const isFetched = this.#missing === 0 || (await this.#fetchMissing());
     signal.throwIfAborted();
     await store.flush();
-    if (isFetched && (this.#store.damaged === 0 || repairs.isExhausted())) for (const resolve of waiting) resolve();
+    this.#lost = lostChunks + (isFetched ? this.#missing : 0);
+    this.#isSettled = isFetched && this.#parts.isStateWhole();
+    if (isFetched && this.#store.damaged.size <= lostChunks) for (const resolve of waiting) resolve();
     else this.#waiting.push(...waiting);
     this.#isSweeping = false;
     const isDone = isFetched && this.missing === 0;

@@ -9,7 +9,7 @@ import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
-import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
+import { type ChunkStore, type Hash, isHash } from '../../../storage/chunk-store.ts';
 import { cut, type Part } from './chunk-tree.ts';
 import { CountedChunks } from './counted-chunks.ts';
 import { assemble, dataPartsOf, type FetchChunks, type Flaw, localFirst } from './tree-walk.ts';
@@ -17,6 +17,11 @@ import { assemble, dataPartsOf, type FetchChunks, type Flaw, localFirst } from '
 /** Chunks are fetched this many at a time (about 3 MB), and more only while the disk keeps up. */
 const batchChunks = 512;
 const maxQueuedBytes = 8 << 20;
+const namesAtOnce = 64;
+/** Further rescued chunks that no value has wait for the next round. */
+const maxUncounted = 100_000;
+/** What reading a record costs besides its bytes, as bytes. */
+const recordBytes = 512;
 
 export interface Hold extends ValueReference {
   readonly holder: string;
@@ -38,9 +43,9 @@ export class ValueStore {
     this.#pacer = new Pacer(clock);
   }
 
-  /** The number of chunks that are known to be damaged. */
-  get damaged(): number {
-    return this.#chunks.damaged.size;
+  /** The chunks that are known to be damaged. */
+  get damaged(): ReadonlySet<Hash> {
+    return this.#chunks.damaged;
   }
 
   /** Holds and stores a value. Resolves when it is on disk. Do not modify `value` until then. */
@@ -89,35 +94,56 @@ export class ValueStore {
     return typeof value === 'string' ? undefined : value;
   }
 
-  /** Fetches the chunks that a held value lacks. `whole` means that all of it is on disk. */
+  /** Fetches the chunks that a held value lacks. `whole` means that all of it is on disk, and matches its hashes. */
   async fill(reference: ValueReference, fetch: FetchChunks, signal?: AbortSignal): Promise<'whole' | Flaw> {
-    const top = this.#chunks.describe(reference.hash);
-    const isWhole = top?.isWhole === true && top.bytes === reference.bytes && this.damaged === 0;
-    const outcome = isWhole ? 'whole' : await this.#fill(reference, fetch, signal);
+    const outcome = await this.#fill(reference, fetch, signal);
     if (outcome === 'whole') await this.#store.flush();
     return outcome;
   }
 
   async #fill(reference: ValueReference, fetch: FetchChunks, signal?: AbortSignal): Promise<'whole' | Flaw> {
     let isMalformed = false;
+    // Chunks that are here are read too: they may be damaged, or rescued from a damaged file and not counted yet.
     const keep: FetchChunks = (hashes, onChunk) =>
-      this.#inBatches(hashes, fetch, signal, (hash, chunk) => {
+      this.#inBatches(hashes, this.#localFirst(fetch, signal), signal, (hash, chunk) => {
         const outcome = this.#chunks.put(hash, chunk);
         if (outcome === 'stored') onChunk(hash, chunk);
         else if (outcome === 'malformed') isMalformed = true;
       });
     // Nothing below the top list is deleted before it.
     using top = this.#chunks.watch(reference.hash);
-    const parts = await dataPartsOf(reference, this.#localFirst(keep, signal));
-    let lacking = typeof parts === 'string' ? parts : await this.#pacer.run(this.#lacking(parts), signal);
-    if (typeof lacking !== 'string') {
-      await keep([...new Set(lacking.map(({ hash }) => hash))], () => {});
-      lacking = await this.#pacer.run(this.#lacking(lacking), signal);
-    }
-    if (isMalformed || lacking === 'malformed') return 'malformed';
-    if (lacking === 'incomplete' || lacking.length > 0 || top.wasDeleted) return 'incomplete';
+    const parts = await dataPartsOf(reference, keep);
+    if (typeof parts !== 'string') await keep([...new Set(parts.map(({ hash }) => hash))], () => {});
+    const flaw = typeof parts === 'string' ? parts : await this.#pacer.run(this.#flawOf(parts), signal);
+    if (isMalformed || flaw === 'malformed') return 'malformed';
+    if (flaw === 'incomplete' || top.wasDeleted) return 'incomplete';
     this.#chunks.markWhole(reference.hash);
     return 'whole';
+  }
+
+  /**
+   * Reads every record once, and yields the bytes of each. Damaged chunks are noted for `repair`. Other damage throws
+   * what `isDamage` recognizes. While `isSettled`, it deletes the rescued chunks that no value has claimed.
+   */
+  *check(isSettled: () => boolean = () => false): Generator<number, void> {
+    const store = this.#store;
+    const uncounted: Hash[] = [];
+    for (let names = store.names('', namesAtOnce); names.length > 0; ) {
+      for (const name of names) {
+        let bytes = 0;
+        if (isHash(name)) {
+          if (uncounted.length < maxUncounted && !this.#chunks.isCounted(name)) uncounted.push(name);
+        } else if (isHash(name.slice(0, -1))) bytes = this.#chunks.check(name.slice(0, -1));
+        else if (store.get(name) !== undefined && name.startsWith('h')) this.#chunks.checkCounted(name.slice(1, 65));
+        yield recordBytes + bytes;
+      }
+      names = store.names(names.at(-1) as string, namesAtOnce);
+    }
+    // Only now is it certain that no value has them, and that it was not their count which was lost.
+    for (const hash of uncounted) {
+      if (isSettled() && !this.#chunks.isCounted(hash)) store.delete(hash);
+      yield recordBytes;
+    }
   }
 
   /** Fetches the chunks that were found damaged. */
@@ -134,15 +160,15 @@ export class ValueStore {
     while (this.#chunks.collectOne()) yield;
   }
 
-  *#lacking(parts: readonly Part[]): Sliced<Part[] | 'malformed'> {
-    const lacking: Part[] = [];
+  *#flawOf(parts: readonly Part[]): Sliced<Flaw | undefined> {
+    let flaw: Flaw | undefined;
     for (const [index, part] of parts.entries()) {
       const stored = this.#chunks.describe(part.hash);
-      if (stored === undefined) lacking.push(part);
+      if (stored === undefined) flaw = 'incomplete';
       else if (stored.level !== 0 || stored.bytes !== part.bytes) return 'malformed';
       if (index % 32 === 31) yield;
     }
-    return lacking;
+    return flaw;
   }
 
   #localFirst(fetch: FetchChunks | undefined, signal?: AbortSignal): FetchChunks {

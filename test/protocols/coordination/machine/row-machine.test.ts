@@ -169,6 +169,17 @@ describe('the quota', () => {
     expect(m.usage().quota).toBe(5e6);
   });
 
+  test('follows the disks of a quorum, while a chosen quota binds all', () => {
+    const m = new Subject();
+    const declare = (bytes: number, client: string, room = {}) =>
+      m.send({ kind: 'storage.quota', bytes, room: { isMeasured: true, isFull: false, f: 0, ...room } }, client)[0];
+    expect([declare(1, 'a', { isFull: true }), declare(7e6, 'b'), declare(9e6, 'c')]).toEqual([1, 7e6, 7e6]);
+    m.restart();
+    expect(m.usage()).toMatchObject({ quota: 7e6, fullDisks: ['a'], limitedBy: ['b'] });
+    expect(declare(5e6, 'c', { isMeasured: false })).toBe(5e6);
+    expect([declare(8e6, 'a'), m.usage()]).toEqual([5e6, expect.not.objectContaining({ fullDisks: ['a'] })]);
+  });
+
   test('is announced as it fills, and once for a burst of refusals', () => {
     const m = new Subject(200_000);
     m.fill({}, 'a');

@@ -115,9 +115,9 @@ test.each(['changed', 'lost'])(
       else chunks.put(name, Uint8Array.of(0, 1));
       expect(await store.read(reference)).toBeUndefined();
       expect(same(await store.read(reference, from(chunk)), bytes)).toBe(true);
-      expect([store.chunk(name), store.damaged, reports]).toEqual([undefined, 1, 1]);
+      expect([store.chunk(name), store.damaged.size, reports]).toEqual([undefined, 1, 1]);
       await store.repair(from(chunk));
-      expect([store.damaged, same(await store.read(reference), bytes)]).toEqual([0, true]);
+      expect([store.damaged.size, same(await store.read(reference), bytes)]).toEqual([0, true]);
       store.release(reference.hash);
       await store.collect();
       expect(chunks.bytes).toBe(0);

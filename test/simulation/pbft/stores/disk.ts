@@ -2,7 +2,7 @@
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { Clock, Rng } from '../../../../src/base/runtime/clock.ts';
 import type { StoreFiles, StoreName } from '../../../../src/protocols/coordination/group/state/stores.ts';
-import { type ChunkStore, MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
+import { type ChunkStore, isHash, MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
 import { unusable } from '../../../../src/storage/whole-file.ts';
 import { type Changes, WriteBehindStore } from '../../../../src/storage/write-behind.ts';
 
@@ -48,6 +48,11 @@ export class FaultyDisk implements StoreFiles {
   async removeStore(_: unknown, name: StoreName): Promise<void> {
     this.files[name] = new MemoryChunkStore();
     if (name === 'rows') this.#isCorrupt = false;
+  }
+
+  async salvageValues(): Promise<void> {
+    const { values } = this.files;
+    for (const name of values.names('', Number.POSITIVE_INFINITY)) if (!isHash(name)) values.delete(name);
   }
 
   damage(kind: (typeof damages)[number]): void {

@@ -73,7 +73,9 @@ export class Preparation {
     const present = validator.group.validators;
     const newcomers = validators.filter((id) => !present.includes(id));
     const isAnyLeaving = present.some((id) => !validators.includes(id)) || !present.includes(tools.identity.id);
-    const needed = isAnyLeaving && size.hasValues ? quorum(validators.length, f) : 0;
+    // Rows can be repaired from one sound copy. A newcomer checks the copy that it makes.
+    const forRows = newcomers.length === 0 ? 1 : 0;
+    const needed = isAnyLeaving ? (size.hasValues ? quorum(validators.length, f) : forRows) : 0;
     const isSmall = needed === 0 && size.bytes < smallBytes;
     const question = isSmall ? { group, format } : { group, format, seq: validator.replica.status().executed };
     // A candidate knows only the founders, which may all be gone.
@@ -105,7 +107,7 @@ export class Preparation {
         const matters = node === tools.identity.id || !present.includes(node);
         if (matters && isHopeless(answer)) throw refusal(tools.nameOf(node), answer);
       }
-      const bytes = [...unready.values()].reduce((sum, one) => sum + (typeof one === 'object' ? one.bytes : 0), 0);
+      const bytes = [...unready.values()].reduce((sum, one) => sum + workOf(one), 0);
       if (timeoutMs === undefined && bytes > most) [endsAt, most] = [tools.clock.now() + waitMs, bytes];
       if (tools.clock.now() >= endsAt) throw this.#late(unready, waitMs);
     }
@@ -149,6 +151,8 @@ export class Preparation {
     );
   }
 }
+
+const workOf = (answer: Answer): number => (typeof answer === 'object' ? answer.bytes + (answer.checkedBytes ?? 0) : 0);
 
 function progressOf(answer: Answer): string {
   if (typeof answer !== 'object') return 'does not answer';

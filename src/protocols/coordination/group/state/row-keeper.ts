@@ -97,6 +97,16 @@ export class RowKeeper implements StateKeeper {
     return this.#copy?.copier.copied.bytes ?? 0;
   }
 
+  /** The pages that only checkpoints have. */
+  get deadPages(): number {
+    return this.#collector.deadPages;
+  }
+
+  /** Reads every page of the live tree, and yields about the bytes of each step. Throws at a damaged one. */
+  check(): Generator<number, void> {
+    return this.#collector.check();
+  }
+
   isIntact(root: Hash): boolean {
     const { tree, hasPeers } = this.#parts;
     const isThere = tree.store.has(root);

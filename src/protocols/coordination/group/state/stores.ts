@@ -2,6 +2,7 @@
 import { QuorateError } from '../../../../base/errors.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../../storage/chunk-store.ts';
+import { requireCounts } from '../../values/counted-chunks.ts';
 import type { GroupDefinition } from '../definition.ts';
 
 const names = ['rows', 'values'] as const;
@@ -13,6 +14,8 @@ export interface StoreFiles {
   openStore(definition: GroupDefinition, name: StoreName): Promise<ChunkStore>;
   /** Deletes a store that is closed. */
   removeStore(definition: GroupDefinition, name: StoreName): Promise<void>;
+  /** Replaces the closed store of values by one with the chunks that can be read. May keep the damaged file beside it. */
+  readonly salvageValues?: ((definition: GroupDefinition, keepsDamaged: boolean) => Promise<void>) | undefined;
 }
 
 const lost = 'state-lost';
@@ -21,28 +24,37 @@ const lost = 'state-lost';
 export class SeatStores {
   /** When a peer last asked for a page, on the monotonic clock. */
   servedAt = Number.NEGATIVE_INFINITY;
+  /** When damage was last found in a store, on the wall clock. */
+  damagedAt: number | undefined;
   readonly #files: StoreFiles;
-  readonly #clock: Pick<Clock, 'now'>;
+  readonly #clock: Pick<Clock, 'now' | 'wallNow'>;
   readonly #open = new Map<StoreName, ChunkStore>();
+  readonly #everOpened = new Set<StoreName>();
 
-  constructor(files: StoreFiles, clock: Pick<Clock, 'now'>) {
+  constructor(files: StoreFiles, clock: Pick<Clock, 'now' | 'wallNow'>) {
     this.#clock = clock;
     this.#files = files;
   }
 
-  /** Returns the stores, and reopens one that has failed. If `hasPeers`, a damaged file is replaced by an empty one. */
+  /** Returns the stores, and reopens one that has failed. A damaged file is replaced, if that can help. */
   async open(definition: GroupDefinition, hasPeers: boolean): Promise<Stores> {
     const one = async (name: StoreName): Promise<ChunkStore> => {
       try {
         return await this.#working(definition, name);
       } catch (error) {
         if (!isDamage(error)) throw error;
-        if (!hasPeers) throw beyondRepair(error);
-        await this.#files.removeStore(definition, name);
+        this.noteDamage();
+        const isSalvaged = name === 'values' && (await this.#salvage(definition, hasPeers));
+        if (!isSalvaged && !hasPeers) throw beyondRepair(error);
+        if (!isSalvaged) await this.#files.removeStore(definition, name);
         return this.#working(definition, name);
       }
     };
     return { rows: await one('rows'), values: await one('values') };
+  }
+
+  noteDamage(): void {
+    this.damagedAt = this.#clock.wallNow();
   }
 
   get bytes(): number {
@@ -69,19 +81,34 @@ export class SeatStores {
     await Promise.allSettled(stores.map((store) => store.close()));
   }
 
+  /** Keeps the sound chunks, of which this disk may have the last copy. Returns false if it could not. */
+  async #salvage(definition: GroupDefinition, hasPeers: boolean): Promise<boolean> {
+    // If the only copy cannot even be opened, its operator may have a better one.
+    if (this.#files.salvageValues === undefined || !(hasPeers || this.#everOpened.has('values'))) return false;
+    try {
+      await this.#files.salvageValues(definition, !hasPeers);
+      return true;
+    } catch (error) {
+      if (hasPeers) return false; // There may be no room for a second file.
+      throw error;
+    }
+  }
+
   async #working(definition: GroupDefinition, name: StoreName): Promise<ChunkStore> {
     const known = this.#open.get(name);
+    const store = known ?? (await this.#files.openStore(definition, name));
+    this.#open.set(name, store);
+    this.#everOpened.add(name);
     try {
-      await known?.flush();
-      if (known !== undefined) return known;
+      await store.flush();
+      if (name === 'values') requireCounts(store);
+      return store;
     } catch (error) {
       this.#open.delete(name);
-      await known?.close();
-      if (isDamage(error)) throw error;
+      await store.close();
+      if (known === undefined || isDamage(error)) throw error;
+      return this.#working(definition, name);
     }
-    const store = await this.#files.openStore(definition, name);
-    this.#open.set(name, store);
-    return store;
   }
 }
 
