@@ -1,6 +1,6 @@
 /** Compares the answers of a run with the verbose log of llama.cpp's server. Pure. */
 
-export const callsPerRun = 3;
+const callsPerRun = 3;
 /** The call in which a process is killed. One call has finished before it, and one follows. */
 export const killedCall = 2;
 
