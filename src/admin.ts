@@ -21,6 +21,7 @@ export { checkStoredFiles } from './node/backup/stored-files.ts';
 export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
 export type {
+  AwaitedCandidate,
   CoordinationStatus,
   OrderingStatus,
   ReplicaHealth,

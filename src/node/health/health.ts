@@ -18,6 +18,7 @@ import { describeFounding } from '../../protocols/coordination/group/founding.ts
 import type { DocumentProblems } from '../../protocols/documents/documents.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { MeshEvents } from '../parts.ts';
+import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';
 import { ofStorage, wantedDiskBytes } from './storage.ts';
 
@@ -89,6 +90,7 @@ export function* symptoms(
   const lost = group && (ofGroups(group, facts) ?? ofAgreement(group, open('agreement'), facts.nameOf));
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
+  if (group !== undefined) yield* ofOnlyCopy(group, facts.nameOf);
   yield* ofStorage(coordination, facts.now, facts.nameOf);
   for (const finding of coordination.zone ? ofStorage(coordination.zone, facts.now, facts.nameOf) : []) {
     yield { ...finding, check: `zone ${finding.check}`, found: `in this zone, ${finding.found}` };

@@ -11,6 +11,7 @@ import { reportLostNodes, reportLostProcess } from '../../protocols/coordination
 import { Offers } from '../../protocols/coordination/group/offers.ts';
 import type { GroupEntries } from '../../protocols/coordination/group/rivals.ts';
 import {
+  awaitedCandidates,
   awaitsSeat,
   giveUpSeat,
   promote,
@@ -115,10 +116,11 @@ export class FollowedGroup<Custom> {
       else if (member.state === 'unreachable') ordering.validator?.replica.doubt(member.id);
     });
     reportLostNodes({ membership, tools: this.#tools, isValidator: () => this.#isValidator, epochOf });
-    const listed = isListed(options);
+    const listedHosts = hostsInList(options);
+    const listed = listedHosts === undefined ? undefined : listedHosts > 1;
     const offers = new Offers(entries, host.identity.id, listed);
     const upTo = options.coordination.promoteUpTo ?? 0;
-    this.#seats = { ordering, membership, offers, clock, upTo, isListed: listed === true, onError };
+    this.#seats = { ordering, membership, offers, clock, upTo, isListed: listed === true, listedHosts, onError };
     this.#promotion = promote(this.#seats);
   }
 
@@ -231,6 +233,7 @@ export class FollowedGroup<Custom> {
       status: () => ({
         ...statusOf(ordering, needsValidators),
         awaitsSeat: this.#isCandidate && awaitsSeat(this.#seats),
+        ...awaitedCandidates(this.#seats),
       }),
     });
   }
@@ -293,13 +296,13 @@ export class FollowedGroup<Custom> {
 }
 
 /**
- * Returns true if the bootstrap list names several hosts. Addresses that end in the same node id are one host.
+ * Returns the number of hosts that the bootstrap list names. Addresses that end in the same node id are one host.
  * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
  */
-function isListed<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): boolean | undefined {
+function hostsInList<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): number | undefined {
   // The list of a hybrid node names the mesh's hosts, not those of its zone.
-  if (mode === 'hybrid') return false;
-  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size > 1 : undefined;
+  if (mode === 'hybrid') return 0;
+  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size : undefined;
 }
 
 function founders<Custom>(

@@ -72,6 +72,8 @@ export interface OrderingStatus {
   readonly lacksValidators?: boolean;
   /** True if this node is a new validator that lacks the state, or is about to replace a missing one. */
   readonly awaitsSeat?: boolean;
+  /** Set while there is one validator, and so one copy of the state, although other members offer to validate. */
+  readonly awaited?: readonly AwaitedCandidate[] | undefined;
   /** The use of the storage when this node last read it. It reads it after its first command, or for `health()`. */
   readonly storage?: StorageUsage | undefined;
   /** The validators whose upgrade the group waits for, before it moves to the newest format. */
@@ -84,6 +86,20 @@ export interface OrderingStatus {
   readonly lostValues?: number | undefined;
   /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
   readonly damagedAt?: number | undefined;
+}
+
+/** A member that offers to become a validator, and why it is none yet. */
+export interface AwaitedCandidate {
+  readonly id: NodeId;
+  /**
+   * - `gaining`, `outpaced`, `stuck`: it copies the state faster than that changes, more slowly, or without progress.
+   * - `silent`: it does not answer.
+   * - `old`: it runs an earlier release.
+   * - `failed`: it cannot copy, and `failure` says why.
+   * - `alone`: there is no second candidate.
+   */
+  readonly reason: 'gaining' | 'outpaced' | 'stuck' | 'silent' | 'old' | 'failed' | 'alone';
+  readonly failure?: string | undefined;
 }
 
 export interface RivalGroup {

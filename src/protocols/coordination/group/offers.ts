@@ -1,8 +1,12 @@
-/** Offers to become a validator. Each member writes to its signed feed which group, and whether it is leaving. */
+/**
+ * Offers to become a validator. Each member writes to its signed feed which group, and whether it is leaving.
+ * A validator that is the only one writes why it has not taken them up.
+ */
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isValidator } from '../../pbft/group.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
+import type { AwaitedCandidate } from '../coordination.ts';
 import { bytesOf } from '../machine/shapes.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 
@@ -19,6 +23,21 @@ const offerSchema = v.object({
   k: v.optional(v.boolean()),
 });
 
+const awaitedKey = 'awaited';
+const maxAwaited = 4;
+const maxFailureLength = 256;
+
+const awaitedSchema = v.pipe(
+  v.array(
+    v.object({
+      id: v.pipe(v.string(), v.maxLength(128)),
+      reason: v.picklist(['gaining', 'outpaced', 'stuck', 'silent', 'old', 'failed', 'alone']),
+      failure: v.optional(v.pipe(v.string(), v.maxLength(maxFailureLength))),
+    }),
+  ),
+  v.maxLength(maxAwaited),
+);
+
 export interface Offer {
   readonly isHome: boolean;
   readonly leaves: boolean;
@@ -27,13 +46,13 @@ export interface Offer {
 }
 
 export class Offers {
-  readonly #entries: Pick<SharedEntries, 'set' | 'of'>;
+  readonly #entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>;
   readonly #self: NodeId;
   readonly #isListed: boolean | undefined;
   /** The id of the group that has this node's offer. */
   #offeredTo: string | undefined;
 
-  constructor(entries: Pick<SharedEntries, 'set' | 'of'>, self: NodeId, isListed?: boolean) {
+  constructor(entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>, self: NodeId, isListed?: boolean) {
     this.#entries = entries;
     this.#self = self;
     this.#isListed = isListed;
@@ -56,6 +75,23 @@ export class Offers {
       offers.set(member, { isHome: parsed.output.h, leaves: parsed.output.l, isListed: parsed.output.k });
     }
     return offers;
+  }
+
+  /** Writes only if something has changed. */
+  announceAwaited(candidates: readonly AwaitedCandidate[]): void {
+    const entry = candidates.slice(0, maxAwaited).map(({ id, reason, failure }) => ({
+      id,
+      reason,
+      ...(failure !== undefined && { failure: failure.slice(0, maxFailureLength).toWellFormed() }),
+    }));
+    if (JSON.stringify(entry) === JSON.stringify(this.awaitedBy(this.#self))) return;
+    if (entry.length === 0) this.#entries.delete(awaitedKey);
+    else this.#entries.set(awaitedKey, entry);
+  }
+
+  awaitedBy(validator: NodeId): readonly AwaitedCandidate[] {
+    const parsed = v.safeParse(awaitedSchema, this.#entries.of(awaitedKey).get(validator) ?? []);
+    return parsed.success ? (parsed.output as AwaitedCandidate[]) : [];
   }
 
   #write(group: GroupDefinition, leaves: boolean): void {

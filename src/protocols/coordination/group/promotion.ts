@@ -39,7 +39,10 @@ export interface PromotionParts {
   readonly group: () => Group | undefined;
   /** Returns true if this node is the primary and no change is in progress. */
   readonly leads: () => boolean;
+  /** Resolves with false if it cast no vote, because the next validators are not ready. */
   readonly propose: (validators: readonly NodeId[], f: number) => Promise<unknown>;
+  /** Called at each look, also while a proposal is under way. */
+  readonly onLook?: () => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -92,7 +95,7 @@ export function nextValidators(
 }
 
 /** The fewest validators that survive the loss of one. */
-const fewest = 3;
+export const fewest = 3;
 
 /**
  * Returns the validators to vote for when one leaves and too few would remain; undefined if nobody can take over.
@@ -151,6 +154,7 @@ export class Promotion {
   async #look(): Promise<void> {
     const { clock, upTo, leads, isPresent, propose, onError } = this.#parts;
     const group = this.#parts.group();
+    this.#parts.onLook?.();
     // Backups keep watch too, because the validator that goes missing may be the primary.
     const [candidates, missing] = [this.#candidates(), this.#missingOf(group?.validators ?? [])];
     if (group === undefined || !leads() || clock.now() < this.#restsUntil) return;
@@ -158,12 +162,13 @@ export class Promotion {
     const chosen = nextValidators(group, { upTo, candidates, missing, isComplete });
     if (chosen === undefined) return;
     this.#restsUntil = Number.POSITIVE_INFINITY;
+    let hasVoted = true;
     try {
-      await propose(chosen, faultyOf(group, chosen));
+      hasVoted = (await propose(chosen, faultyOf(group, chosen))) !== false;
     } catch (error) {
       onError(error, 'promoting a validator');
     }
-    this.#restsUntil = clock.now() + restMs;
+    this.#restsUntil = clock.now() + (hasVoted ? restMs : 0);
   }
 
   #candidates(): KnownCandidate[] {

@@ -42,7 +42,9 @@ export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, nu
   }
   if (forClients.has(number)) session?.client.receive(from, bytes);
   if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
-  (validator ?? learner)?.replica.receive(from, bytes);
+  if (validator !== undefined && number === messageNumbers.request) {
+    validator.flow.admit(bytes, (request) => validator.replica.receive(from, request));
+  } else (validator ?? learner)?.replica.receive(from, bytes);
   if (validator === undefined && number === messageNumbers.status) onStatus(to, from, bytes);
 }
 

@@ -7,10 +7,11 @@ import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { isGone, type Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
 import type { OrderingOptions } from '../client/ordering.ts';
+import type { AwaitedCandidate, OrderingStatus } from '../coordination.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
 import type { Offers } from './offers.ts';
-import { type Candidate, faultyOf, Promotion, validatorsWithout } from './promotion.ts';
+import { type Candidate, faultyOf, fewest, Promotion, validatorsWithout } from './promotion.ts';
 
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
@@ -24,6 +25,8 @@ export interface SeatsParts {
   readonly upTo: number;
   /** True if this node's bootstrap list names several hosts. */
   readonly isListed: boolean;
+  /** The number of hosts in that list. */
+  readonly listedHosts?: number | undefined;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -45,19 +48,44 @@ export function promote(parts: SeatsParts): Promotion | undefined {
       return primary === ordering.self && active;
     },
     propose: (validators, f) => voteIfReady(ordering, validators, f),
+    onLook: () => parts.offers.announceAwaited(awaitedHere(parts)),
   });
 }
 
-/** Votes for these validators if they have the state. If not, they go on copying it. */
+/** Returns why the candidates are not promoted, if this node is the only validator. */
+function awaitedHere({ ordering, membership, offers, upTo, listedHosts = 0 }: SeatsParts): AwaitedCandidate[] {
+  const { definition, group, self, preparation } = ordering;
+  if (definition === undefined || upTo < fewest || group?.validators.length !== 1 || !isValidator(group, self))
+    return [];
+  const others = [...offers.of(idOf(definition))].flatMap(([id, { leaves }]) =>
+    id !== self && !leaves && membership.get(id)?.state === 'alive' ? [id] : [],
+  );
+  return others.flatMap((id): AwaitedCandidate[] => {
+    if (others.length === 1) return listedHosts >= fewest ? [{ id, reason: 'alone' }] : [];
+    const obstacle = preparation.obstacleOf(id);
+    return obstacle === undefined ? [] : [{ id, ...obstacle }];
+  });
+}
+
+/** Returns what the only validator says about its candidates. Empty if there are several validators. */
+export function awaitedCandidates({ ordering: { group }, offers }: SeatsParts): Pick<OrderingStatus, 'awaited'> {
+  const [only, second] = group?.validators ?? [];
+  const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
+  return awaited.length === 0 ? {} : { awaited };
+}
+
+/** Votes for these validators if they have the state. If not, it returns false, and they go on copying it. */
 async function voteIfReady(
   ordering: GroupOrdering,
   validators: readonly NodeId[],
   f: number,
   options?: OrderingOptions,
-): Promise<void> {
+): Promise<boolean> {
   const epoch = ordering.group?.epoch;
   const unready = await ordering.preparation.attempt({ validators, f }, options?.signal);
-  if (unready.size === 0 && ordering.group?.epoch === epoch) await ordering.reconfigure(validators, f, options);
+  if (unready.size > 0) return false;
+  if (ordering.group?.epoch === epoch) await ordering.reconfigure(validators, f, options);
+  return true;
 }
 
 /** Reports whether this candidate is a validator without the state, or a listed host that will replace a missing one. */

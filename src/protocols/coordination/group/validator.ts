@@ -21,6 +21,7 @@ import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
 import type { GroupFrame } from './frames.ts';
 import { DiskCheck } from './state/disk-check.ts';
+import { FlowControl } from './state/flow-control.ts';
 import { Reclaimer } from './state/reclaimer.ts';
 import { RowKeeper, type RowKeeperParts } from './state/row-keeper.ts';
 import type { Stores } from './state/stores.ts';
@@ -58,6 +59,7 @@ export class Validator {
   readonly replica: ReplicaDriver;
   readonly values: ValueKeeper;
   readonly events: EventServer;
+  readonly flow: FlowControl;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
   readonly #rows: RowKeeper;
@@ -76,6 +78,7 @@ export class Validator {
     const { definition, log, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
+    this.flow = new FlowControl(clock, parts.machine.values);
     this.#tick = new Alarm(clock, () => this.#onDue());
     this.events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
@@ -140,6 +143,7 @@ export class Validator {
     this.#rows.stop();
     this.values.stop();
     this.replica.stop();
+    this.flow.release();
   }
 
   onFrame(from: NodeId, frame: GroupFrame): void {

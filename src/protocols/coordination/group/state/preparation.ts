@@ -3,8 +3,8 @@
  * the quorum at once, so the group would stop while it copied. And a validator that goes must not take the last copy of
  * a large value along: agreement alone does not spread those.
  *
- * A node is ready if it reaches the state of this moment within one attempt. What it lacks afterwards is then no more
- * than it can copy in about that time.
+ * A newcomer is ready when its rounds of copying are short, or get no shorter (`copy-progress.ts`). Before a validator
+ * goes, a quorum must also reach the state of this moment within one attempt.
  */
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -15,9 +15,11 @@ import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { Group } from '../../../pbft/group.ts';
 import { quorum } from '../../../pbft/quorum.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
+import type { AwaitedCandidate } from '../../coordination.ts';
 import { rowsFormat } from '../../machine/snapshot.ts';
 import type { GroupTools } from '../traffic.ts';
 import type { Validator } from '../validator.ts';
+import { CopyProgress, shortRoundMs } from './copy-progress.ts';
 import type { Answer, Question, ReadinessExchange } from './readiness.ts';
 
 export interface PreparationParts {
@@ -30,33 +32,52 @@ export interface PreparationParts {
   readonly signal: AbortSignal;
 }
 
+interface Poll {
+  readonly ask: (node: NodeId, signal: AbortSignal) => Promise<Answer>;
+  readonly counts: (answer: Answer) => boolean;
+  readonly isEnough: (ready: readonly NodeId[], answering: readonly NodeId[]) => boolean;
+}
+
 type Choice = Pick<Group, 'validators' | 'f'>;
 /** The nodes that are not ready, with their last answers. */
 type Unready = ReadonlyMap<NodeId, Answer>;
 
 /** A new validator copies this much faster than a candidate could start. */
 const smallBytes = 2 << 20;
-const attemptMs = 3_000;
+const attemptMs = shortRoundMs;
+/** What is known of a node's copy is dropped if it was not asked for this long. */
+const forgetMs = 5_000;
 const askAgainMs = 100;
 /** How long a node that is too old, or cannot copy, is passed over. */
 const unfitMs = 30_000;
 
-const isReady = (answer: Answer | undefined): boolean => typeof answer === 'object' && answer.isReady;
+const isReady = (answer: Answer): boolean => typeof answer === 'object' && answer.isReady;
 const isHopeless = (answer: Answer): boolean =>
   answer === 'old' || (typeof answer === 'object' && answer.failure !== undefined);
 
 export class Preparation {
   readonly #parts: PreparationParts;
-  readonly #unfitUntil = new Map<NodeId, number>();
+  readonly #copies = new Map<NodeId, CopyProgress>();
+  /** The last answers of the newcomers that a change waits for. */
+  readonly #awaited = new Map<NodeId, { readonly answer: Answer; readonly until: number }>();
 
   constructor(parts: PreparationParts) {
     this.#parts = parts;
   }
 
   isUnfit(node: NodeId): boolean {
-    const now = this.#parts.tools.clock.now();
-    for (const [other, until] of this.#unfitUntil) if (until <= now) this.#unfitUntil.delete(other);
-    return this.#unfitUntil.has(node);
+    this.#forget();
+    return isHopeless(this.#awaited.get(node)?.answer ?? 'absent');
+  }
+
+  /** Returns undefined unless the node was recently asked to become a validator, and was not ready. */
+  obstacleOf(node: NodeId): Omit<AwaitedCandidate, 'id'> | undefined {
+    this.#forget();
+    const answer = this.#awaited.get(node)?.answer;
+    if (answer === undefined) return undefined;
+    if (typeof answer === 'string') return { reason: answer === 'old' ? 'old' : 'silent' };
+    if (answer.failure !== undefined) return { reason: 'failed', failure: answer.failure };
+    return { reason: this.#copies.get(node)?.pace(this.#parts.tools.clock.now()) ?? 'gaining' };
   }
 
   /** Asks the nodes to copy, and waits a few seconds at most. The result is empty if the change is safe now. */
@@ -77,15 +98,40 @@ export class Preparation {
     const forRows = newcomers.length === 0 ? 1 : 0;
     const needed = isAnyLeaving ? (size.hasValues ? quorum(validators.length, f) : forRows) : 0;
     const isSmall = needed === 0 && size.bytes < smallBytes;
-    const question = isSmall ? { group, format } : { group, format, seq: validator.replica.status().executed };
+    const seq = validator.replica.status().executed;
     // A candidate knows only the founders, which may all be gone.
     const succession = isSmall ? undefined : validator.catchUp();
     if (succession !== undefined) for (const id of newcomers) tools.traffic.send(id, succession);
-    const isEnough = (ready: readonly NodeId[]): boolean =>
-      ready.length >= needed && newcomers.every((id) => ready.includes(id));
-    const unready = await this.#gather(needed > 0 ? validators : newcomers, question, isEnough, signal);
-    const hopeless = newcomers.filter((id) => isHopeless(unready.get(id) ?? 'absent'));
-    for (const id of hopeless) this.#unfitUntil.set(id, tools.clock.now() + unfitMs);
+    this.#forget();
+    // If the next quorum needs a newcomer, commands wait for its rows.
+    const rowsOf = validators.length - newcomers.length < quorum(validators.length, f) ? seq : 0;
+    const isLevel = (id: NodeId): boolean =>
+      !isSmall && this.#copies.get(id)?.isLevel(tools.clock.now(), rowsOf) === true;
+    const ask = async (node: NodeId, until: AbortSignal): Promise<Answer> => {
+      if (isSmall) return this.#parts.exchange.ask(node, { group, format }, until);
+      const answer = await this.#askForRound(node, validator, { group, format, seq }, until);
+      const isOutpaced = (id: NodeId): boolean =>
+        !isLevel(id) && this.#copies.get(id)?.pace(tools.clock.now()) === 'outpaced';
+      if (present.length === 1 && !until.aborted) validator.flow.adjust(newcomers.some(isOutpaced));
+      return answer;
+    };
+    const unready = await this.#gather(needed > 0 ? validators : newcomers, signal, {
+      ask,
+      // With a small state, a node that is down may become a validator, and catch up when it starts.
+      counts: (answer) => isReady(answer) || (isSmall && answer === 'absent'),
+      isEnough: (ready, answering) =>
+        ready.length >= needed &&
+        newcomers.every((id) => ready.includes(id) || (answering.includes(id) && isLevel(id))),
+    });
+    for (const id of newcomers) {
+      const answer = unready.get(id);
+      if (answer === undefined) this.#awaited.delete(id);
+      else this.#awaited.set(id, { answer, until: tools.clock.now() + (isHopeless(answer) ? unfitMs : forgetMs) });
+    }
+    if (unready.size === 0) {
+      this.#copies.clear();
+      validator.flow.release();
+    }
     return unready;
   }
 
@@ -113,33 +159,55 @@ export class Preparation {
     }
   }
 
-  /** Asks until enough nodes are ready, or none can become so in this attempt. */
-  async #gather(
-    nodes: readonly NodeId[],
-    question: Question,
-    isEnough: (ready: readonly NodeId[]) => boolean,
-    outer: AbortSignal | undefined,
-  ): Promise<Unready> {
+  /** Asks about the goal of the node's round. The answer is ready only if the node has the state of `seq`. */
+  async #askForRound(node: NodeId, validator: Validator, question: Question, signal: AbortSignal): Promise<Answer> {
     const { tools, exchange } = this.#parts;
-    using over = new Deadline(tools.clock, attemptMs);
+    const copy = this.#copies.get(node) ?? new CopyProgress(tools.clock.now());
+    this.#copies.set(node, copy);
+    const goal = copy.goal(tools.clock.now(), validator.replica.status().executed);
+    const answer = await exchange.ask(node, { ...question, seq: goal }, signal);
+    if (typeof answer === 'object' && answer.failure === undefined) {
+      const group = { stateBytes: validator.size()?.bytes ?? 0, writtenBytes: validator.flow.writtenBytes };
+      copy.onAnswer(tools.clock.now(), goal, answer, group);
+      return { ...answer, isReady: copy.held >= (question.seq ?? 0) };
+    }
+    if (answer !== 'silent') this.#copies.delete(node);
+    return answer;
+  }
+
+  /** Asks until enough nodes are ready, or none can become so in this attempt. */
+  async #gather(nodes: readonly NodeId[], outer: AbortSignal | undefined, poll: Poll): Promise<Unready> {
+    const { clock } = this.#parts.tools;
+    const { ask, counts } = poll;
+    using over = new Deadline(clock, attemptMs);
     const signal = firstOf(over.signal, outer, this.#parts.signal);
     const answers = new Map<NodeId, Answer>(nodes.map((id) => [id, 'silent']));
-    // With a small state, a node that is down may become a validator, and catch up when it starts.
-    const counts = (answer: Answer | undefined): boolean =>
-      isReady(answer) || (question.seq === undefined && answer === 'absent');
+    const those = (test: (answer: Answer) => boolean): NodeId[] =>
+      nodes.filter((id) => test(answers.get(id) ?? 'silent'));
+    const isEnough = (test: (answer: Answer) => boolean): boolean =>
+      poll.isEnough(
+        those(test),
+        those((answer) => typeof answer === 'object'),
+      );
     const follow = async (node: NodeId): Promise<void> => {
       while (!signal.aborted) {
-        const answer = await exchange.ask(node, question, signal);
+        const answer = await ask(node, signal);
         if (!signal.aborted || answers.get(node) === 'silent') answers.set(node, answer);
-        if (isEnough(nodes.filter((id) => isReady(answers.get(id))))) over.abort();
+        if (isEnough(isReady)) over.abort();
         if (counts(answer) || isHopeless(answer)) return;
-        if (typeof answer === 'string' && !signal.aborted) await pause(tools.clock, askAgainMs);
+        if (typeof answer === 'string' && !signal.aborted) await pause(clock, askAgainMs);
       }
     };
     await Promise.all(nodes.map(follow));
-    if (isEnough(nodes.filter((id) => counts(answers.get(id))))) return new Map();
-    if (!signal.aborted) await pause(tools.clock, askAgainMs);
+    if (isEnough(counts)) return new Map();
+    if (!signal.aborted) await pause(clock, askAgainMs);
     return new Map([...answers].filter(([, answer]) => !counts(answer)));
+  }
+
+  #forget(): void {
+    const now = this.#parts.tools.clock.now();
+    for (const [node, { until }] of this.#awaited) if (until <= now) this.#awaited.delete(node);
+    for (const [node, { askedAt }] of this.#copies) if (askedAt + forgetMs <= now) this.#copies.delete(node);
   }
 
   #late(unready: Unready, afterMs: number): QuorateError {

@@ -25,6 +25,8 @@ const answer = v.object({
   bytes: whole(),
   /** How much of them it has read to find damage. */
   checkedBytes: v.optional(whole()),
+  /** The last sequence that it has executed. */
+  executed: v.optional(whole()),
   /** The newest format that it knows. Default 6. */
   format: v.optional(whole()),
   /** Why it cannot copy. */
@@ -114,10 +116,10 @@ export class ReadinessExchange {
     const { clock, look } = this.#parts;
     if (seq === undefined) return { isReady: true, bytes: 0 };
     for (let count = 1; ; count++) {
-      const { isReady, bytes, checkedBytes = 0, failure } = look(from, group, seq);
+      const { isReady, bytes, checkedBytes = 0, executed = 0, failure } = look(from, group, seq);
       if (failure !== undefined)
         return { isReady: false, bytes, failure: failure.slice(0, maxFailureLength).toWellFormed() };
-      if (isReady || count === looks) return { isReady, bytes, checkedBytes };
+      if (isReady || count === looks) return { isReady, bytes, checkedBytes, executed };
       await pause(clock, lookMs, this.#stopping.signal);
     }
   }

@@ -46,6 +46,8 @@ export class StateLinks {
     const [definition, group] = [this.#parts.definition(), this.#parts.group()];
     const mayAsk = group && [group, this.#parts.group(group.epoch - 1)].some((one) => one && isValidator(one, from));
     if (definition === undefined || groupId !== idOf(definition) || !mayAsk) return { isReady: false, bytes: 0 };
-    return this.#parts.seat().readiness(definition, seq);
+    const seat = this.#parts.seat();
+    const executed = (seat.validator ?? seat.learner)?.replica.status().executed;
+    return { ...seat.readiness(definition, seq), executed };
   }
 }
