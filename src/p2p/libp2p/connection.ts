@@ -149,7 +149,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
     if (this.status !== 'open') return;
     this.hasWrongOpening = true;
     // The dialler is waiting for bytes. The plain header shows it that its key is not this node's, and reveals nothing.
-    const isWritable = 'writeStatus' in this.#below && this.#below.status === 'open';
+    const isWritable = 'writeStatus' in this.#below && this.#below.writeStatus === 'writable';
     const mayAnswer = this.direction === 'inbound' && isWritable;
     if (opening === 'nonce' && mayAnswer) this.#below.send(multistreamHeader);
     // Close first: a reset could make the peer discard the bytes that tell it what is wrong.
