@@ -1,4 +1,4 @@
-/** `quorate/openai-agents`: connects the OpenAI Agents SDK to a mesh. Needs `@openai/agents` 0.19 or 0.20. */
+/** `quorate/openai-agents`: connects the OpenAI Agents SDK to a mesh. Needs the package `@openai/agents`, 0.19 or 0.20. */
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
 export { type DurableOptions, type DurableRunner, durable } from './integrations/openai-agents/durable.ts';
