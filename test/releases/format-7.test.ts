@@ -28,7 +28,7 @@ test('validators are upgraded one at a time, and move to format 7 with the last'
   }
   const client = start(3, from);
   expect(await client.call('count', 130)).toBe(3 * 131 + 130);
-  await client.call('checkRows', 50);
+  await nodes[2].call('checkRows', 50);
   await expect(nodes[0].call('addValidator', ids[3] as string)).rejects.toMatchObject({
     code: 'NOT_PERMITTED',
     message: expect.stringMatching(/earlier release.*Upgrade it first/),
