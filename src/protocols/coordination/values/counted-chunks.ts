@@ -115,6 +115,13 @@ export class CountedChunks {
     return 'stored';
   }
 
+  /** Deletes a chunk that is still damaged. Its count stays, so it can be stored again. */
+  dropDamaged(hash: Hash): void {
+    if (!this.#damaged.delete(hash)) return;
+    this.#store.delete(hash);
+    this.#setTally(hash, { referrers: this.#tally(hash).referrers, stored: undefined });
+  }
+
   markWhole(hash: Hash): void {
     const { referrers, stored } = this.#tally(hash);
     if (stored?.isWhole === false) this.#setTally(hash, { referrers, stored: { ...stored, isWhole: true } });

@@ -260,6 +260,7 @@ export class ValueKeeper {
     this.#sweepAt = Number.POSITIVE_INFINITY;
     const began = clock.now();
     await this.#store.collect(signal);
+    await this.#pacer.run(this.#store.dropDamagedOrphans(), signal);
     await this.#pacer.run(this.#findReleased(), signal);
     this.#missing = await this.#pacer.run(this.#countMissing(), signal);
     const costMs = clock.now() - began;

@@ -10,7 +10,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { type ChunkStore, type Hash, isHash } from '../../../storage/chunk-store.ts';
-import { cut, type Part } from './chunk-tree.ts';
+import { cut, type Part, shapeOf } from './chunk-tree.ts';
 import { CountedChunks } from './counted-chunks.ts';
 import { assemble, dataPartsOf, type FetchChunks, type Flaw, localFirst } from './tree-walk.ts';
 
@@ -149,6 +149,27 @@ export class ValueStore {
   /** Fetches the chunks that were found damaged. */
   repair(fetch: FetchChunks, signal?: AbortSignal): Promise<void> {
     return this.#inBatches([...this.#chunks.damaged], fetch, signal, (hash, chunk) => this.#chunks.put(hash, chunk));
+  }
+
+  /** Deletes the damaged chunks that no held value has. A damaged list leaves such parts behind, and nobody can repair them. */
+  *dropDamagedOrphans(): Sliced<void> {
+    const orphans = new Set(this.damaged);
+    let holds = orphans.size === 0 ? [] : this.held(undefined, namesAtOnce);
+    for (; holds.length > 0 && orphans.size > 0; holds = this.held(holds.at(-1), namesAtOnce)) {
+      const lists = new Set(holds.map(({ hash }) => hash));
+      for (const hash of lists) {
+        const list = this.chunk(hash);
+        // Any chunk may be below a list that cannot be read.
+        if (this.damaged.has(hash)) return;
+        const shape = list && shapeOf(list);
+        for (const part of shape?.parts ?? []) {
+          orphans.delete(part.hash);
+          if (shape !== undefined && shape.level > 1) lists.add(part.hash);
+        }
+        yield;
+      }
+    }
+    for (const hash of orphans) this.#chunks.dropDamaged(hash);
   }
 
   /** Deletes the chunks of released values. */
