@@ -4,7 +4,7 @@ import { join } from 'node:path';
 /**
  * The import rules (see the map in ARCHITECTURE.md):
  *
- *   base  ←  storage, crdt, p2p  ←  protocols  ←  agents  ←  node  ←  control  ←  index.ts  ←  integrations  ←  cli
+ *   base  ←  storage, crdt, p2p  ←  protocols  ←  agents  ←  migrate  ←  node  ←  control  ←  index.ts  ←  integrations  ←  cli
  *
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
  * `test/tooling/import-rules.test.ts` plants violations and checks that each of these rules reports them.
@@ -26,6 +26,7 @@ const stack = [
   ['integrations'],
   ['control', 'testing', 'conformance', 'deprecated', 'page'],
   ['node'],
+  ['migrate'],
   ['agents'],
   ['protocols'],
   ['crdt', 'p2p', 'storage'],
@@ -37,7 +38,7 @@ function above(folder) {
   return [layers(...rows.flat().filter((other) => other !== folder)), top];
 }
 /** What a mesh is made of. The folders above `node` reach it through the public interface. */
-const internals = layers('crdt', 'p2p', 'protocols', 'agents', 'node');
+const internals = layers('crdt', 'p2p', 'protocols', 'agents', 'migrate', 'node');
 
 /** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
@@ -91,6 +92,7 @@ export default {
       'p2p-moves-bytes': ['p2p', 'The network layer must not depend on agents, feeds, proposals or the disk.'],
       'protocols-know-no-faces': ['protocols', 'Agents and the node import protocols, never the other way round.'],
       'agents-stand-on-protocols': ['agents', 'The node assembles the agent layer, never the other way round.'],
+      'migrations-stand-on-agents': ['migrate', 'The node hands the migrations what they need of it.'],
       'mesh-knows-no-faces': ['node', 'The composition root must work without a command line.'],
     }).map(([name, [folder, comment]]) => rule(name, comment, { path: layers(folder) }, { path: above(folder) })),
     ...rows

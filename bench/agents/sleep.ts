@@ -7,7 +7,7 @@ import { fencedAfter } from '../../src/agents/states/lineage.ts';
 import { encodeLarge } from '../../src/base/encoding/codec.ts';
 import { msToStamp } from '../../src/base/runtime/hlc.ts';
 import type { Mesh } from '../../src/index.ts';
-import { accepted } from '../../src/protocols/coordination/client/answers.ts';
+import { unwrap } from '../../src/protocols/coordination/client/answers.ts';
 import { CommandClient } from '../../src/protocols/coordination/client/client.ts';
 import { quantile } from '../harness.ts';
 import type { Group } from '../storage/group.ts';
@@ -50,7 +50,7 @@ async function clientOf(mesh: Mesh): Promise<CommandClient> {
 /** Stores the row that a wake, a save and a sleep leave, with one command instead of their three. */
 async function writeRecord(client: CommandClient, n: number): Promise<void> {
   const save = { ...fencedAfter([], msToStamp(Date.now())), kind: 'user', state: encodeLarge('A state', stateOf(n)) };
-  accepted(await client.repeat({ kind: 'states.save', id: idOf(n), save, need: 'new' }, patience));
+  unwrap(await client.repeat({ kind: 'states.save', id: idOf(n), save, need: 'new' }, patience));
 }
 
 /** Returns the processor time of the validators and of this process together. */
@@ -125,7 +125,7 @@ export async function sleepFigures(
     figures[`liveMBAt${labelOf(size)}`] = Math.max(...(await Promise.all(founders.map((one) => one.ask('liveMB')))));
     figures[`hostRssMBAt${labelOf(size)}`] = await hosts.rssMB();
   }
-  figures['sleeping'] = Number(accepted(await client.query({ kind: 'states.count', of: 'user' })));
+  figures['sleeping'] = Number(unwrap(await client.query({ kind: 'states.count', of: 'user' })));
   assert.equal(figures['sleeping'], sleeping);
   return figures;
 }

@@ -210,7 +210,7 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
 }
 
 /** The environment in which a node runs. Simulations supply their own in place of the real machine. */
-export interface Ground {
+export interface Environment {
   readonly clock: Clock;
   readonly rng: Rng;
   /** Default: none. */
@@ -219,7 +219,7 @@ export interface Ground {
 }
 
 /** Starts a node with options returned by `resolveOptions`. */
-export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground?: Ground): Promise<Mesh<Custom>> {
+export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground?: Environment): Promise<Mesh<Custom>> {
   const mesh = new Node(options, ground);
   await mesh.start();
   return mesh;
@@ -239,7 +239,7 @@ class Node<Custom> implements Mesh<Custom> {
   readonly #events: Emitter<MeshEvents>;
   readonly #lifecycle: Lifecycle;
   readonly #faultBoundary: FaultBoundary;
-  readonly #ground: Ground;
+  readonly #ground: Environment;
   readonly #startedAt: number;
   readonly #log: Log;
   readonly #onError: (error: unknown, where: string) => void;
@@ -250,7 +250,7 @@ class Node<Custom> implements Mesh<Custom> {
   #isDrained = false;
   #health: HealthWatch | undefined;
 
-  constructor(options: ResolvedOptions<Custom>, ground: Ground = thisMachine) {
+  constructor(options: ResolvedOptions<Custom>, ground: Environment = thisMachine) {
     this.#options = options;
     this.#ground = ground;
     this.#startedAt = ground.clock.wallNow();
@@ -512,7 +512,7 @@ class Node<Custom> implements Mesh<Custom> {
   }
 }
 
-const thisMachine: Ground = {
+const thisMachine: Environment = {
   clock: realClock,
   get rng() {
     return pooledRng();

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
-import { createMachine } from '../../src/node/files/format-5/machine.ts';
+import { createMachine } from '../../src/migrate/machine.ts';
 import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
 
 const client = createIdentity().id;

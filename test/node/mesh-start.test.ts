@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import { type Ground, startNode } from '../../src/node/mesh.ts';
+import { type Environment, startNode } from '../../src/node/mesh.ts';
 import { resolveOptions } from '../../src/node/options.ts';
 import { ManualClock } from '../protocols/registry/harness.ts';
 
 test('failed background work is not retried after the start has failed', async () => {
   const clock = new ManualClock();
   let runs = 0;
-  const assemble: Ground['assemble'] = async (assembly) => {
+  const assemble: Environment['assemble'] = async (assembly) => {
     assembly.clock.after(1, () => {
       runs += 1;
       throw new Error('The part has stopped.');

@@ -81,6 +81,7 @@ describe('import rules', () => {
     ['p2p-moves-bytes', 'src/p2p/a.ts', '../storage/other.ts', 'src/storage/other.ts'],
     ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../agents/a.ts', 'src/agents/a.ts'],
     ['agents-stand-on-protocols', 'src/agents/a.ts', '../node/a.ts', 'src/node/a.ts'],
+    ['migrations-stand-on-agents', 'src/migrate/a.ts', '../node/a.ts', 'src/node/a.ts'],
     ['integrations-know-no-commands', 'src/integrations/a.ts', '../cli/a.ts', 'src/cli/a.ts'],
     ['faces-use-the-public-api', 'src/integrations/a.ts', '../node/a.ts', 'src/node/a.ts'],
     ['crdt-is-pure', 'src/crdt/a.ts', '../p2p/other.ts', 'src/p2p/other.ts'],

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -81,7 +81,7 @@ export class MeshAlarms {
 
   async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {
     checkCall('delete', nameArguments, options, { name });
-    return understood(v.boolean(), await this.#send(owner, name, { kind: 'schedules.delete' }, options));
+    return parseReply(v.boolean(), await this.#send(owner, name, { kind: 'schedules.delete' }, options));
   }
 
   async #send<Command extends { readonly kind: string }>(

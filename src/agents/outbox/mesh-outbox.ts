@@ -447,7 +447,7 @@ export class MeshOutbox implements Outbox {
   async #valueOf(sending: Sending): Promise<Value> {
     const { key, item, isLarge } = sending.message;
     if (!isLarge) return item.value;
-    const patiently = { signal: this.#stopping.signal, isPatient: true, withinMs: Number.POSITIVE_INFINITY };
+    const patiently = { signal: this.#stopping.signal, retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
     sending.loaded ??= await this.#parts.tools.client.retry(() => this.#kept.load(key), patiently);
     if (sending.loaded === undefined) throw cancelled(item.to);
     return sending.loaded.value;

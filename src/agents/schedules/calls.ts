@@ -7,7 +7,7 @@ import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
@@ -107,7 +107,7 @@ export class AgentCaller {
   async #hasOpenCalls(): Promise<boolean> {
     const { client } = this.#parts.tools;
     const query = { kind: 'tasks.queues', after: this.#queue.slice(0, -1) };
-    const { queues } = understood(queuesPage, accepted(await client.query(query)));
+    const { queues } = parseReply(queuesPage, accepted(await client.query(query)));
     const counts = queues.find(([name]) => name === this.#queue)?.[1] ?? [];
     return taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0);
   }

@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import type { Value } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import { isAlarm } from './alarm-names.ts';
@@ -83,7 +83,7 @@ export class ScheduleDriver {
   }
 
   #onBlocked(event: Value): void {
-    const [name, work] = understood(v.tuple([v.string(), blocker]), event);
+    const [name, work] = parseReply(v.tuple([v.string(), blocker]), event);
     const { code, message } = problemOf(work);
     this.#parts.logger.warn(`The schedule '${name}' is stalled. ${message}`, { schedule: name, code });
   }
@@ -104,7 +104,7 @@ export class ScheduleDriver {
     try {
       while (this.#isDue && this.#duty !== undefined) {
         this.#isDue = false;
-        const due = understood(dueSchedules, accepted(await client.query({ kind: 'schedules.due' })));
+        const due = parseReply(dueSchedules, accepted(await client.query({ kind: 'schedules.due' })));
         await Promise.all(due.map((one) => this.#fire(one)));
         if (due.length > 0) this.#isDue = true;
         await turns.wait();

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, invalid } from '../../base/checks/arguments.ts';
 import type { Value } from '../../base/value.ts';
-import { isReleased, understood } from '../../protocols/coordination/client/answers.ts';
+import { isReleased, parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -65,7 +65,7 @@ export class MeshSchedules implements Schedules {
     if (isAlarm(name)) throw invalid(`${subject} cannot be set`, { name: `must not start with '${alarmsPrefix}'` });
     const { client, clock } = this.#tools;
     const stored = await storedForm(subject, definition, clock.wallNow());
-    return understood(setAnswer, accepted(await client.repeat({ kind: 'schedules.set', name, ...stored }, options)));
+    return parseReply(setAnswer, accepted(await client.repeat({ kind: 'schedules.set', name, ...stored }, options)));
   }
 
   async get(name: string, options?: OrderingOptions): Promise<ScheduleDetails | undefined> {
@@ -73,7 +73,7 @@ export class MeshSchedules implements Schedules {
     const { client } = this.#tools;
     if (!(await client.isUpgraded(options))) return undefined;
     for (;;) {
-      const found = understood(foundSchedule, accepted(await client.query({ kind: 'schedules.get', name }, options)));
+      const found = parseReply(foundSchedule, accepted(await client.query({ kind: 'schedules.get', name }, options)));
       if (found === undefined) return undefined;
       try {
         const input = inputIn(found.definition, await client.loadValue<Value>(found.input, options));
@@ -113,12 +113,12 @@ export class MeshSchedules implements Schedules {
     checkCall('trigger', nameArguments, options, { name });
     // Sent once: a second command would start the work a second time.
     const answer = await this.#tools.client.submit({ kind: 'schedules.trigger', name }, options);
-    return understood(v.string(), accepted(answer, sentences));
+    return parseReply(v.string(), accepted(answer, sentences));
   }
 
   async delete(name: string, options?: OrderingOptions): Promise<boolean> {
     checkCall('delete', nameArguments, options, { name });
-    return understood(
+    return parseReply(
       v.boolean(),
       accepted(await this.#tools.client.repeat({ kind: 'schedules.delete', name }, options)),
     );
@@ -128,7 +128,7 @@ export class MeshSchedules implements Schedules {
     checkCall('deleteAll', prefixArguments, options, { prefix });
     for (let count = 0; ; ) {
       const answer = await this.#tools.client.repeat({ kind: 'schedules.deleteAll', prefix }, options);
-      const { deleted, isLast } = understood(deletedPart, accepted(answer));
+      const { deleted, isLast } = parseReply(deletedPart, accepted(answer));
       count += deleted;
       if (isLast) return count;
     }

@@ -13,7 +13,7 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import { isSameStored } from '../../base/encoding/same-value.ts';
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type {
-  Need,
+  QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
@@ -57,7 +57,7 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
   readonly commands = scheduleCommands;
   readonly queries = scheduleQueries;
 
-  needOf(command: ScheduleCommand): Need {
+  quotaClassOf(command: ScheduleCommand): QuotaClass {
     const begins = ['schedules.set', 'schedules.trigger', 'schedules.fire'].includes(command.kind);
     // The others add a bounded amount to a schedule that exists.
     return begins ? 'new' : 'end';

@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { accepted, decodeStored, isReleased, understood } from '../../protocols/coordination/client/answers.ts';
+import { decodeStored, isReleased, parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import {
@@ -79,7 +79,7 @@ export class AgentRecords implements Records {
   async areKept(options: OrderingOptions): Promise<boolean> {
     const { client } = this.#tools;
     return (
-      client.isKnownUpgraded || client.retry((within) => client.isUpgraded(within), { ...options, isPatient: true })
+      client.isKnownUpgraded || client.retry((within) => client.isUpgraded(within), { ...options, retryUnsent: true })
     );
   }
 
@@ -123,7 +123,7 @@ export class AgentRecords implements Records {
 
   async get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined> {
     const answer = await this.#tools.client.query({ kind: 'states.record', id }, options);
-    const record = understood(v.optional(recordSchema), accepted(answer));
+    const record = parseReply(v.optional(recordSchema), unwrap(answer));
     return record && infoOf(record);
   }
 
@@ -138,10 +138,7 @@ export class AgentRecords implements Records {
   }
 
   async count(kind: string, options?: OrderingOptions): Promise<number> {
-    return understood(
-      v.number(),
-      accepted(await this.#tools.client.query({ kind: 'states.count', of: kind }, options)),
-    );
+    return parseReply(v.number(), unwrap(await this.#tools.client.query({ kind: 'states.count', of: kind }, options)));
   }
 
   async *orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void> {
@@ -156,7 +153,7 @@ export class AgentRecords implements Records {
     const before = this.#heldHere(id);
     const isTaken = (before?.token ?? 0) > 0;
     const answer = await this.#tools.client.submit({ kind: 'states.delete', id }, options);
-    const existed = understood(v.boolean(), accepted(answer));
+    const existed = parseReply(v.boolean(), unwrap(answer));
     if (isTaken) before?.lose('withdrawn');
     return existed;
   }
@@ -165,7 +162,7 @@ export class AgentRecords implements Records {
     let [all, after]: [number, string | undefined] = [0, undefined];
     do {
       const answer = await this.#tools.client.submit({ kind: 'states.clear', of: kind, prefix, after }, options);
-      const { deleted, next }: v.InferOutput<typeof clearedSchema> = understood(clearedSchema, accepted(answer));
+      const { deleted, next }: v.InferOutput<typeof clearedSchema> = parseReply(clearedSchema, unwrap(answer));
       all += deleted;
       after = next;
     } while (after !== undefined);
@@ -216,13 +213,13 @@ function holdingOf(answer: Answer, record: RecordHold, session: RecordSession): 
   const { id, kind } = record;
   if (!answer.ok && answer.code === 'CONFLICT') return { outcome: 'held', node: answer.data['node'] as NodeId };
   if (!answer.ok && answer.code === 'NOT_FOUND') return { outcome: 'absent' };
-  const taken = answer.ok ? understood(takenSchema, answer.value) : undefined;
+  const taken = answer.ok ? parseReply(takenSchema, answer.value) : undefined;
   if (taken !== undefined) session.confirm(taken.session);
   if (!record.isHeld) {
     const text = `This node's lease ended while it took the record of agent '${id}'. Try again.`;
     throw new QuorateError('UNKNOWN_OUTCOME', text, { id });
   }
-  accepted(answer, {
+  unwrap(answer, {
     ALREADY_REGISTERED: (data) =>
       `Agent '${id}' cannot be started as '${kind}': the id has a state of the kind '${String(data['kind'])}'. Delete that, or choose another id.`,
     IDENTITY_IN_USE: () => 'A later process with the key of this node holds agents. Give each process its own key.',

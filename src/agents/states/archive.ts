@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
-import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
 import { type CommandClient, isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
@@ -140,7 +140,7 @@ export class Archive {
     return this.#ask(async (signal) => {
       const options = { signal, timeoutMs: readMs };
       const answer = (await client.isUpgraded(options)) && (await client.query({ kind: 'states.get', id }, options));
-      const saves = answer === false ? [] : understood(savesSchema, accepted(answer));
+      const saves = answer === false ? [] : parseReply(savesSchema, unwrap(answer));
       keepNewest(this.#known, id, saves.map(knownOf), maxKnown);
       return saves;
     });
@@ -170,9 +170,9 @@ export class Archive {
    */
   async save(id: AgentId, save: ArchivedSave, need: 'new' | 'open'): Promise<boolean> {
     const command = { kind: 'states.save', id, save, need };
-    const answer = await this.#ask((signal) => this.#parts.client.repeat(command, { signal, need, isPatient: true }));
+    const answer = await this.#ask((signal) => this.#parts.client.repeat(command, { signal, need, retryUnsent: true }));
     if (answer === undefined || (!answer.ok && answer.code === 'CONFLICT')) return false;
-    accepted(answer);
+    unwrap(answer);
     if (save.state !== undefined) this.note(id);
     const others = this.#known.get(id)?.filter((known) => !includes(save, known)) ?? [];
     keepNewest(this.#known, id, [...others, knownOf(save)], maxKnown);
@@ -235,7 +235,7 @@ export class Archive {
     // Another group counts its versions anew.
     const query = { kind: 'states.filter', version: isBack ? 0 : this.#version };
     const answer = (await client.isUpgraded(options)) && (await client.query(query, options));
-    const { version, bytes } = understood(filterSchema, answer === false ? { version: 0 } : accepted(answer));
+    const { version, bytes } = parseReply(filterSchema, answer === false ? { version: 0 } : unwrap(answer));
     this.#refreshAt = clock.now() + refreshMs;
     this.#isStalled = false;
     this.#hasRefreshed = true;
@@ -253,7 +253,7 @@ export class Archive {
     const note = await this.#parts.store.note(noteName);
     if (note === undefined) return;
     const decoded = decodeValue(note);
-    const { version, bytes } = understood(filterSchema, decoded.ok && decoded.value);
+    const { version, bytes } = parseReply(filterSchema, decoded.ok && decoded.value);
     this.#version = version;
     if (bytes !== undefined) this.#filter.addAll(bytes);
     if (version > 0 && !this.#hasStopped) this.#parts.entries.set(versionKey, version);

@@ -4,7 +4,7 @@ import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
 import type { LossReason } from '../../protocols/coordination/client/lease.ts';
 import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
 import { recordLeaseMs } from './commands.ts';
@@ -134,7 +134,7 @@ export class RecordHold implements HeldRecord, SessionMember {
       else this.#session.end('expired');
       throw signal.reason;
     }
-    accepted(answer);
+    unwrap(answer);
     this.#bytes = state.length;
   }
 
@@ -147,7 +147,7 @@ export class RecordHold implements HeldRecord, SessionMember {
     try {
       if (signal.aborted) return;
       const answer = await this.#tools.client.repeat(command, patiently(signal));
-      this.#session.confirm(understood(v.number(), accepted(answer)));
+      this.#session.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;
       // The validators must not go on counting a record as held that this node has forgotten.
@@ -172,7 +172,7 @@ export class RecordHold implements HeldRecord, SessionMember {
 /** Resends until the signal aborts. An attempt has time for a change of the primary. */
 const patiently = (signal: AbortSignal): RetryOptions => ({
   signal,
-  isPatient: true,
+  retryUnsent: true,
   timeoutMs: recordLeaseMs,
   withinMs: 2 ** 31 - 1,
 });

@@ -1,7 +1,7 @@
 /** The lease under which a node holds records. It begins with a take, and ends when the node holds nothing. */
 import * as v from 'valibot';
 import type { AgentId } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { KeptLease, type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
@@ -87,7 +87,7 @@ export class RecordSession {
     }
     const answer = await this.#tools.client.submit({ kind: 'states.attend', turn: this.turn }, options);
     if (!answer.ok) return 'unknown';
-    const { session, withdrawn } = understood(attendedSchema, answer.value);
+    const { session, withdrawn } = parseReply(attendedSchema, answer.value);
     this.confirm(session);
     for (const record of withdrawn) this.#withdraw(record);
     return undefined;

@@ -14,7 +14,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import { type Answer, done, refused } from '../../protocols/coordination/machine/context.ts';
 import type {
-  Need,
+  QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
@@ -70,7 +70,7 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
   readonly commands = commands;
   readonly queries = queries;
 
-  needOf(command: Command): Need {
+  quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }

@@ -7,7 +7,7 @@ import { decodeLarge } from '../../base/encoding/codec.ts';
 import { referenceIn, type ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { Slots } from '../../base/runtime/slots.ts';
+import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { Archive } from './archive.ts';
@@ -46,7 +46,7 @@ export class SavedStates {
   readonly store: OwnStore;
   readonly archive: Archive;
   readonly #parts: SavedStatesParts;
-  readonly #spreading = new Slots(maxHandedOver);
+  readonly #spreading = new Semaphore(maxHandedOver);
 
   constructor(parts: SavedStatesParts) {
     this.#parts = parts;
@@ -83,7 +83,7 @@ export class SavedStates {
     if (peers === undefined) return false;
     const pin = this.store.pin(stored);
     // It needs no abort: when the node stops, all transfers fail at once.
-    await this.#spreading.enter(new AbortController().signal);
+    await this.#spreading.acquire(new AbortController().signal);
     const first = Promise.withResolvers<boolean>();
     const candidates = this.#likelyHolders(agent);
     const copy = async (): Promise<void> => {
@@ -95,7 +95,7 @@ export class SavedStates {
       .then(() => first.resolve(false), first.reject)
       .finally(() => {
         pin[Symbol.dispose]();
-        this.#spreading.leave();
+        this.#spreading.release();
       });
     return first.promise;
   }

@@ -9,7 +9,7 @@ import * as v from 'valibot';
 import { stopped } from '../../base/errors.ts';
 import { every, pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { accepted, allStreamsTopic, maxStreamParts, type Page, pages, topicOf, updates } from './commands.ts';
@@ -199,7 +199,7 @@ export class Feed {
     const { client, clock } = this.#tools;
     try {
       const wants = readers.map(({ cursor }) => cursor.ask());
-      return understood(pages, accepted(await client.query({ kind: 'streams.read', wants })));
+      return parseReply(pages, accepted(await client.query({ kind: 'streams.read', wants })));
     } catch (error) {
       for (const reader of readers) if (!reader.isLive || !isRetryable(error)) this.#fail(reader, error);
       if (isRetryable(error)) await pause(clock, retryMs);

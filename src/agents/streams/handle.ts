@@ -4,7 +4,7 @@ import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/
 import { isQuorateError } from '../../base/errors.ts';
 import { closable } from '../../base/runtime/closable.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
@@ -103,7 +103,7 @@ export class StreamHandle<T> implements Stream<T> {
     const { client } = this.#parts.tools;
     if (!(await client.isUpgraded(options))) return undefined;
     const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
-    const found = understood(foundStream, accepted(answer));
+    const found = parseReply(foundStream, accepted(answer));
     if (found === undefined) return undefined;
     const readers = found.readers.map(({ name, position, stamp, at }) => ({
       name,
@@ -128,7 +128,7 @@ export class StreamHandle<T> implements Stream<T> {
   async #delete(command: { kind: string; reader?: string }, options: OrderingOptions | undefined): Promise<boolean> {
     const { client } = this.#parts.tools;
     if (!(await client.isUpgraded(options))) return false;
-    return understood(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
+    return parseReply(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
   }
 
   async *#entries(options: ReadStreamOptions, over: AbortSignal): AsyncGenerator<StreamEntry<T>, void> {

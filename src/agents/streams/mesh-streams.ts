@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { Belongings } from '../context.ts';
@@ -115,7 +115,7 @@ export class MeshStreams implements Streams {
     let after: string | undefined;
     do {
       const answer = await client.repeat({ kind: 'streams.deleteAll', prefix, after, depth }, options);
-      const { deleted, next } = understood(deletedStreams, accepted(answer));
+      const { deleted, next } = parseReply(deletedStreams, accepted(answer));
       count += deleted;
       after = next;
     } while (after !== undefined);

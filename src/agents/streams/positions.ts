@@ -129,8 +129,8 @@ export async function* readAs<T>(
       return;
     } catch (error) {
       const isLost = grant?.held === false;
-      const isPatient = options.live !== false && options.timeoutMs === undefined;
-      if (over.aborted || !(isLost || (isPatient && isRetryable(error)))) throw error;
+      const retryUnsent = options.live !== false && options.timeoutMs === undefined;
+      if (over.aborted || !(isLost || (retryUnsent && isRetryable(error)))) throw error;
     } finally {
       await grant?.release();
     }

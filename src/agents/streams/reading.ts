@@ -114,7 +114,7 @@ export class Reading<T> implements Reader {
     const { client } = tools;
     const withinMs = this.#timeoutMs ?? (this.isLive ? Number.POSITIVE_INFINITY : undefined);
     try {
-      const options = { signal: this.#signal, withinMs, isPatient: this.isLive };
+      const options = { signal: this.#signal, withinMs, retryUnsent: this.isLive };
       return await client.retry((attempt) => client.loadValue<T>(reference, attempt), options);
     } catch (error) {
       throw isReleased(error) ? removed(name, undefined) : error;

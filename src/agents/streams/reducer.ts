@@ -11,7 +11,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type {
-  Need,
+  QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
@@ -42,7 +42,7 @@ const maxDeleted = 50;
 /** The rows that go with each of them at once. */
 const sweptRows = 10;
 
-const needs: Partial<Record<StreamCommand['kind'], Need>> = {
+const needs: Partial<Record<StreamCommand['kind'], QuotaClass>> = {
   'streams.open': 'new',
   'streams.append': 'new',
   'streams.write': 'open',
@@ -60,7 +60,7 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
   readonly commands = streamCommands;
   readonly queries = streamQueries;
 
-  needOf({ kind }: StreamCommand): Need {
+  quotaClassOf({ kind }: StreamCommand): QuotaClass {
     return needs[kind] ?? 'end';
   }
 

@@ -3,7 +3,7 @@
  * it shares the next command with the others that came meanwhile.
  */
 import { stopped } from '../../base/errors.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
 
@@ -109,8 +109,8 @@ export class Sender {
     const sending = new AbortController();
     this.#awaited.set(number, sending);
     try {
-      const answer = await client.repeat(command, { withinMs, isPatient: true, need, signal: sending.signal });
-      return understood(outcomes, accepted(answer));
+      const answer = await client.repeat(command, { withinMs, retryUnsent: true, need, signal: sending.signal });
+      return parseReply(outcomes, accepted(answer));
     } finally {
       this.#awaited.delete(number);
     }

@@ -5,7 +5,7 @@ import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import type { Slots } from '../../base/runtime/slots.ts';
+import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
@@ -29,7 +29,7 @@ export interface AttemptParts {
   readonly workflow: string;
   readonly token: number;
   /** Limits the concurrent steps of all runs of this definition on this node. */
-  readonly slots: Slots;
+  readonly slots: Semaphore;
   /** Shared by all runs of this node. */
   readonly turns: Turns;
   /** How long this node keeps its runs without renewing its lease. */
@@ -287,13 +287,13 @@ export class Attempts {
     const leave = (): void => {
       if (isChild) return;
       this.#placed -= 1;
-      slots.leave();
+      slots.release();
     };
     for (;;) {
       needless.throwIfAborted();
       if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
       if (!isChild) {
-        if (!slots.take()) await this.#queue(needless);
+        if (!slots.tryAcquire()) await this.#queue(needless);
         this.#placed += 1;
       }
       while (this.#journal.isBehind && !this.#over.aborted) await this.#journal.written();
@@ -305,7 +305,7 @@ export class Attempts {
   async #queue(needless: WideAbort): Promise<void> {
     this.#queued += 1;
     try {
-      await this.#parts.slots.enter(needless.share());
+      await this.#parts.slots.acquire(needless.share());
     } finally {
       this.#queued -= 1;
     }

@@ -2,7 +2,7 @@
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import { abandoned } from './attempts.ts';
@@ -36,7 +36,7 @@ const refusedMs = 5_000;
 /** The refusals that the code has caused. */
 const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
 const undoMistakes: readonly string[] = ['NOT_FOUND', 'INVALID_ARGUMENT'];
-const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+const patience = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
 
 export class Children {
   /** The ids of the runs that this run waits for. */
@@ -95,7 +95,7 @@ export class Children {
     const { client } = this.#parts.tools;
     const query = { kind: 'journal.get', id, details: true };
     const answer = await client.retry((within) => client.query(query, within), { signal, ...patience });
-    return understood(foundSchema, accepted(answer)).head.parent === this.#parts.id;
+    return parseReply(foundSchema, accepted(answer)).head.parent === this.#parts.id;
   }
 
   /** A child that is stuck has not ended: somebody may repair and resume it. */
@@ -108,7 +108,7 @@ export class Children {
       signal,
       async read(within) {
         const answer = await client.query({ kind: 'journal.get', id }, { signal: within });
-        const { head, outcome } = understood(foundSchema, accepted(answer));
+        const { head, outcome } = parseReply(foundSchema, accepted(answer));
         if (head.endedAt === undefined) return undefined;
         return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
       },

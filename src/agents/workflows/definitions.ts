@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { Slots } from '../../base/runtime/slots.ts';
+import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { givenName } from '../../protocols/coordination/client/arguments.ts';
 import type { Flow } from './calls.ts';
 import { maxServed } from './journal/commands.ts';
@@ -13,7 +13,7 @@ export interface Definition {
   readonly version: number;
   readonly since: number;
   readonly keepMs: number | undefined;
-  readonly slots: Slots;
+  readonly slots: Semaphore;
   readonly code: (flow: Flow, input: never) => unknown;
 }
 
@@ -31,10 +31,10 @@ const definitionArguments = v.object({
 });
 
 export class Definitions {
-  readonly #newSlots: (count: number) => Slots;
+  readonly #newSlots: (count: number) => Semaphore;
   #all: readonly Definition[] = [];
 
-  constructor(newSlots: (count: number) => Slots) {
+  constructor(newSlots: (count: number) => Semaphore) {
     this.#newSlots = newSlots;
   }
 

@@ -2,7 +2,7 @@
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { decoded } from './failures.ts';
@@ -17,7 +17,7 @@ const maxHistoryBytes = 16 << 20;
 export function historyOf(
   client: CommandClient,
   id: string,
-  sentences: Sentences,
+  sentences: ErrorMessages,
   given: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
   const options = { signal: given.signal, timeoutMs: given.timeoutMs };
@@ -74,11 +74,11 @@ async function startOfLast(read: ReadPage, count: number): Promise<number> {
 export async function* entriesOf(
   client: CommandClient,
   query: Sent & { readonly id: string },
-  sentences: Sentences,
+  sentences: ErrorMessages,
   options: OrderingOptions | undefined,
 ): AsyncGenerator<Entry, void> {
   for (let after: number | undefined = 0; after !== undefined; ) {
-    const page: Page = understood(entriesSchema, accepted(await client.query({ ...query, after }, options), sentences));
+    const page: Page = parseReply(entriesSchema, accepted(await client.query({ ...query, after }, options), sentences));
     yield* page.entries;
     after = page.next;
   }

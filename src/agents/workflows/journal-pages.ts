@@ -1,7 +1,7 @@
 /** Reads a journal in pages, and makes sure that all of them are of one run: its id may go to another meanwhile. */
 import type * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { entriesSchema } from './journal/commands.ts';
@@ -15,12 +15,12 @@ const maxReadings = 3;
 /** Returns what `use` makes of the pages. Calls it again if the run was replaced meanwhile, and in the end rejects. */
 export async function readJournal<T>(
   client: CommandClient,
-  { id, sentences, options }: { id: string; sentences: Sentences; options: OrderingOptions | undefined },
+  { id, sentences, options }: { id: string; sentences: ErrorMessages; options: OrderingOptions | undefined },
   use: (read: ReadPage, hasOutlines: boolean) => Promise<T>,
 ): Promise<T> {
   const details = (await client.isUpgraded(options)) && { details: true };
   const ask: ReadPage = async (query) =>
-    understood(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
+    parseReply(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
   for (let reading = 0; reading < maxReadings; reading++) {
     let first: { readonly index: number; readonly at: number | undefined } | undefined;
     let [pages, isCut] = [0, false];

@@ -57,7 +57,7 @@ export class MeshWorkflows implements Workflows {
       tools,
       stopping,
       startChild: (child, parent, signal) =>
-        this.#start(child, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true }, parent),
+        this.#start(child, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true }, parent),
     });
     this.#handles = {
       tools,

@@ -5,7 +5,7 @@
 
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -63,8 +63,8 @@ const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
 const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(entry);
 
-const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true, need: 'open' } as const;
-const refusalsOf = (id: string): Sentences => ({
+const patience = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
+const refusalsOf = (id: string): ErrorMessages => ({
   STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
   LIMIT_EXCEEDED: () =>
     'The journals of workflows are full: they hold 16 MiB until every validator runs this release. Cancel some runs, or upgrade the remaining validators.',
@@ -182,7 +182,7 @@ export class OwnJournal {
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
     const { tools, id, token } = this.#parts;
     const query = { kind, id, after, ...(this.isUpgraded && { details: true, token }) };
-    return understood(entriesSchema, accepted(await tools.client.query(query, within)));
+    return parseReply(entriesSchema, accepted(await tools.client.query(query, within)));
   }
 
   /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
@@ -191,7 +191,7 @@ export class OwnJournal {
     const signal = over.share();
     for (let isTold = false; !signal.aborted; isTold = true) {
       try {
-        return await tools.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true });
+        return await tools.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
       } catch (error) {
         if (signal.aborted) break;
         if (isLoss(error)) onLost(error);
@@ -261,7 +261,7 @@ export class OwnJournal {
     }
     answer ??= await tools.client.repeat(command, { ...patience, signal: over.share() });
     over.throwIfAborted();
-    const [from, length, at] = understood(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
+    const [from, length, at] = parseReply(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
     if (entries.at(-1)?.kind === 'left') return;

@@ -4,7 +4,7 @@
  * only a periodic check reads them all. A run that this node starts itself may come with the answer, and needs no read.
  */
 import type { Value } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { Following } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Execution } from './execution.ts';
@@ -138,7 +138,7 @@ export class OwnedRuns {
       const query = { kind: 'journal.owned', node, after, ...(client.isKnownUpgraded && { known: highest }) };
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
-      const page: OwnedPage = understood(ownedSchema, accepted(answer));
+      const page: OwnedPage = parseReply(ownedSchema, accepted(answer));
       for (const [id, workflow, version, token, length, entries, mark] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);

@@ -8,7 +8,7 @@ import { duration } from '../../base/reporting/duration.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import type { Sentences } from '../../protocols/coordination/client/answers.ts';
+import type { ErrorMessages } from '../../protocols/coordination/client/answers.ts';
 import {
   checkNames,
   givenName,
@@ -41,7 +41,7 @@ export interface HandleParts {
 /** A caller of `result` is warned when no node has had the run for this long, in milliseconds. */
 const unservedMs = 10_000;
 
-const sentences: Sentences = {
+const sentences: ErrorMessages = {
   NOT_FOUND: ({ id }) => noSuchRun(id),
   NOT_PERMITTED: ({ id, reason, state, parent }) => {
     if (reason === 'open') return `Run '${id}' has not ended. Cancel it, or wait for its result, and then delete it.`;
@@ -173,7 +173,7 @@ async function* statusesOf(parts: HandleParts, id: string, signal: AbortSignal):
     signal,
   });
   for await (const found of states) {
-    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
     const status = await client
       .retry((within) => reader.statusOf(found, true, within), patience)
       .catch((error) => {

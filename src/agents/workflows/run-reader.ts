@@ -3,7 +3,7 @@ import type * as v from 'valibot';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -29,7 +29,7 @@ type Patience = OrderingOptions | undefined;
 
 export const noSuchRun = (id: unknown): string =>
   `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
-const sentences: Sentences = { NOT_FOUND: ({ id }) => noSuchRun(id) };
+const sentences: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
 
 /** The same warning is not repeated until this many others were logged. */
 const maxWarnings = 100;
@@ -53,7 +53,7 @@ export class RunReader {
   /** Takes one query. The head has details if the group is known to be upgraded. */
   async glance(id: string, options: Patience): Promise<Found> {
     const query = { kind: 'journal.get', id, ...(this.#client.isKnownUpgraded && { details: true }) };
-    return understood(foundSchema, accepted(await this.#client.query(query, options), sentences));
+    return parseReply(foundSchema, accepted(await this.#client.query(query, options), sentences));
   }
 
   async find(id: string, options: Patience): Promise<Found> {
@@ -96,7 +96,7 @@ export class RunReader {
   async #reasonInList(head: Head, unserved: Map<string, string>, options: Patience): Promise<string | undefined> {
     if (head.state === 'stuck') {
       const answer = await this.#client.query({ kind: 'journal.get', id: head.id }, options);
-      const now = answer.ok ? understood(foundSchema, answer.value) : undefined;
+      const now = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
       return now?.head.state === 'stuck' ? this.reasonFor(now, options) : undefined;
     }
     if (head.state !== 'waiting') return undefined;
@@ -106,7 +106,7 @@ export class RunReader {
   }
 
   async defined(options: Patience): Promise<readonly string[]> {
-    return understood(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
+    return parseReply(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
   }
 
   /** Returns why a run is waiting or stuck. */
@@ -127,7 +127,7 @@ export class RunReader {
   async #whyUnserved({ workflow, version }: Head, options: Patience): Promise<string> {
     const client = this.#client;
     const ranges = (await client.isUpgraded(options))
-      ? understood(versionsSchema, accepted(await client.query({ kind: 'journal.versions', workflow }, options)))
+      ? parseReply(versionsSchema, accepted(await client.query({ kind: 'journal.versions', workflow }, options)))
       : undefined;
     const names = ranges?.length ? [workflow] : await this.defined(options);
     if (!names.includes(workflow)) {
@@ -177,7 +177,7 @@ export class RunReader {
       if (question !== undefined || bytes === 0 || bytes > room) continue;
       room -= bytes;
       const answer = await this.#client.query({ kind: 'journal.question', id: head.id, wait }, options);
-      const stored = understood(questionSchema, accepted(answer, sentences));
+      const stored = parseReply(questionSchema, accepted(answer, sentences));
       waits[index] = [name, since, stored && (await loadIfKept(this.#client, stored, options))];
     }
     return { ...head, waits };

@@ -1,7 +1,7 @@
 /** Hands runs that wait for a slot to nodes that have slots to spare. It does nothing while no run waits. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Definition } from './definitions.ts';
@@ -49,7 +49,7 @@ export class Spreading {
 
   async #spread(): Promise<void> {
     const { tools, definitions, runsOf, stopping } = this.#parts;
-    const crowded = (): readonly Definition[] => definitions().filter(({ slots }) => slots.hasLine);
+    const crowded = (): readonly Definition[] => definitions().filter(({ slots }) => slots.hasWaiters);
     this.#isAsking = true;
     try {
       for (const definition of tools.client.isKnownUpgraded ? crowded() : []) {
@@ -70,7 +70,7 @@ export class Spreading {
   async #offer({ name, slots }: Definition, version: number, runs: readonly Engagement[]): Promise<void> {
     const { tools, handOver, stopping: signal } = this.#parts;
     const command = { kind: 'journal.share', workflow: name, version, queued: runs.length, slots: slots.count };
-    const shares = understood(sharesSchema, accepted(await tools.client.submit(command, { signal })));
+    const shares = parseReply(sharesSchema, accepted(await tools.client.submit(command, { signal })));
     const left = runs.filter(({ execution }) => execution.isQueued);
     for (const [node, count] of shares) for (const run of left.splice(-count)) handOver(run.execution, node);
   }

@@ -4,7 +4,7 @@ import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { Sentences } from '../../protocols/coordination/client/answers.ts';
+import type { ErrorMessages } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import { decoded } from './failures.ts';
@@ -38,7 +38,7 @@ const stepsArguments = v.object({
 export async function stepsOf(
   client: CommandClient,
   id: string,
-  sentences: Sentences,
+  sentences: ErrorMessages,
   given: StepsOptions = {},
 ): Promise<readonly WorkflowStep[]> {
   const wanted = checkCall('steps', stepsArguments, given);

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
@@ -77,7 +77,7 @@ export class WorkerSession {
           await this.#attend(within);
           return beginning;
         },
-        { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true },
+        { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true },
       );
       if (signal.aborted) return;
       this.#lease = new KeptLease({
@@ -115,7 +115,7 @@ export class WorkerSession {
       ...(isUpgraded && { spare: served.map(({ slots }) => slots.spare) }),
     };
     const answer = await client.submit(command, options);
-    this.#agreed = { time: understood(v.number(), accepted(answer)), heardAt: clock.now() };
+    this.#agreed = { time: parseReply(v.number(), accepted(answer)), heardAt: clock.now() };
     if (!isUpgraded) void this.#learnFormat();
   }
 

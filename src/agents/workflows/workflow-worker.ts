@@ -2,11 +2,11 @@
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
-import { Slots } from '../../base/runtime/slots.ts';
+import { Semaphore } from '../../base/runtime/semaphore.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { understood } from '../../protocols/coordination/client/answers.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Child } from './children.ts';
@@ -66,8 +66,8 @@ export class WorkflowWorker {
       runsOf: (definition) => this.#runsOf(definition).filter(({ execution }) => !this.#handOvers.has(execution)),
       handOver: (execution, to) => void this.#handOver(execution, to),
     });
-    const watcher = { now: () => tools.clock.now(), onLine: () => spreading.wake() };
-    this.#definitions = new Definitions((count) => new Slots(count, watcher));
+    const watcher = { now: () => tools.clock.now(), onFirstWaiter: () => spreading.wake() };
+    this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
     this.#session = new WorkerSession({
       tools,
       stopping,
@@ -108,7 +108,7 @@ export class WorkflowWorker {
     const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
     if (owned === undefined || !isServed || !client.isKnownUpgraded) return undefined;
     return (answer, trace) => {
-      const claimed = understood(claimedSchema, answer);
+      const claimed = parseReply(claimedSchema, answer);
       if (claimed === undefined) return;
       // The token may be from a session that has ended.
       if (owned !== this.#owned) return this.#owned?.look();

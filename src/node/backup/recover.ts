@@ -2,10 +2,12 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { createReducers } from '../../agents/reducers.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { migrateFiles, withMachineForLog } from '../../migrate/format-1/load.ts';
 import {
   defineGroup,
   encodeDefinition,
@@ -21,12 +23,10 @@ import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
-import { migrateFiles, withMachineForLog } from '../files/format-1/load.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { hasIdentity, joinedIn, nodesIn } from '../site/site-root.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
-import { createReducers } from '../wiring/machine.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';

@@ -2,9 +2,11 @@
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { createReducers } from '../../agents/reducers.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
+import { withMachineForLog } from '../../migrate/format-1/load.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -20,10 +22,8 @@ import { loadOrCreateIdentity, readEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
-import { withMachineForLog } from '../files/format-1/load.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
-import { createReducers } from '../wiring/machine.ts';
 import { checkRows, countDamagedChunks, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
 
 const check = 'files';

@@ -1,7 +1,11 @@
 /** Connects one group of validators to the rest of a node. A cluster node follows one group, and a hybrid node two. */
+
+import { createReducers } from '../../agents/reducers.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
+import { migratingMachine } from '../../migrate/format-1/load.ts';
+import { createMachine } from '../../migrate/machine.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
@@ -33,8 +37,6 @@ import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { PlatformCoordination } from '../assemble.ts';
-import { migratingMachine } from '../files/format-1/load.ts';
-import { createMachine } from '../files/format-5/machine.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
@@ -188,7 +190,12 @@ export class FollowedGroup<Custom> {
       ensureConnected: this.#ensureConnected,
       makeMachine: (tree) => createMachine(verify, machines, tree),
       makeMigratingMachine: (tree) =>
-        migratingMachine({ verify, machines, tree, tools: this.#tools, signal: this.#stopping.signal }),
+        migratingMachine({
+          freshReducers: () => createReducers(verify, machines),
+          tree,
+          tools: this.#tools,
+          signal: this.#stopping.signal,
+        }),
       openLog: (definition) => files.openLog(definition),
       stores: files,
       memory: files.memory,

@@ -2,6 +2,8 @@
  * Coordination for a single-process mesh: the same reducers, with a local ordering.
  * It is a separate file so that such a mesh does not load the agreement protocol.
  */
+
+import { createReducers } from '../../agents/reducers.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { localGroupId } from '../../protocols/coordination/certificates/certificate.ts';
 import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
@@ -26,7 +28,6 @@ import {
   toolsFor,
   verifyWith,
 } from '../wiring/coordination-tools.ts';
-import { createReducers } from '../wiring/machine.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,

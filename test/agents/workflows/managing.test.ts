@@ -6,7 +6,7 @@ import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import { stuckError } from '../../../src/agents/workflows/run-result.ts';
 import type { WorkflowRun, WorkflowWait } from '../../../src/agents/workflows/workflows.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { JournalReducer as FormerReducer } from '../../../src/node/files/format-5/journal/reducer.ts';
+import { JournalReducer as FormerReducer } from '../../../src/migrate/format-5/journal/reducer.ts';
 import { SharedOrder } from '../../protocols/coordination/local-tools.ts';
 import { FormerMachine } from './journal/journals.ts';
 import { outcomeOf, until } from './waiting.ts';

@@ -5,7 +5,7 @@ import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import type { WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
-import { JournalReducer as FormerReducer } from '../../../src/node/files/format-5/journal/reducer.ts';
+import { JournalReducer as FormerReducer } from '../../../src/migrate/format-5/journal/reducer.ts';
 import { SharedOrder, type TestTools } from '../../protocols/coordination/local-tools.ts';
 import { FormerMachine } from './journal/journals.ts';
 import { outcomeOf, until } from './waiting.ts';

@@ -15,7 +15,7 @@ import { expect, it } from 'vitest';
 import { decodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
-import { inFormat5 } from '../../../src/node/files/format-5/machine.ts';
+import { inFormat } from '../../../src/migrate/reducers.ts';
 import { defineGroup } from '../../../src/protocols/coordination/group/definition.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { tagOf } from '../../../src/protocols/coordination/primitives/barrier/commands.ts';
@@ -62,7 +62,7 @@ function stateAfter(records: readonly LogRecord[], machine: CoordinationMachine)
 
 /** Validators run commands of every kind, lose their primary and go on; the log is that of the next one as it has just made a checkpoint. */
 async function renew(): Promise<void> {
-  const group = new GroupWorld({ seed: 1, reducers: () => inFormat5(allReducers()) });
+  const group = new GroupWorld({ seed: 1, reducers: () => inFormat(5, allReducers()) });
   const nodes = await group.found();
   const { world } = group;
   const [next] = nodes.filter(({ id }) => id === successor) as [GroupNode];
@@ -91,7 +91,7 @@ async function renew(): Promise<void> {
   }
   await settle(); // What it promised is on its way to the disk.
   const log = await next.disk.read(logName);
-  const machine = new CoordinationMachine(inFormat5(allReducers()));
+  const machine = new CoordinationMachine(inFormat(5, allReducers()));
   stateAfter(await recordsIn(log as Uint8Array), machine);
   await mkdir(folder, { recursive: true });
   await writeFile(logFile, log as Uint8Array);
@@ -109,13 +109,13 @@ it('is read, and leads to the state that it led to', async () => {
     'proposal',
     'viewChange',
   ]);
-  const machine = new CoordinationMachine(inFormat5(allReducers()));
+  const machine = new CoordinationMachine(inFormat(5, allReducers()));
   const state = stateAfter(records, machine);
   expect(state.view).toBe(1);
   expect(state.replicated.executed).toBe(2 * definition.parameters.checkpointInterval);
   const stored = await readFile(stateFile);
   expect(Buffer.compare(machine.snapshot(), stored)).toBe(0);
-  const heir = new CoordinationMachine(inFormat5(allReducers()));
+  const heir = new CoordinationMachine(inFormat(5, allReducers()));
   heir.restore(stored);
   expect(Buffer.compare(heir.snapshot(), stored)).toBe(0);
 });
@@ -123,7 +123,7 @@ it('is read, and leads to the state that it led to', async () => {
 const earlier = (name: string): Promise<Buffer> => readFile(join(folder, 'format-4', name));
 
 it('in format 4, with commands of every kind, leads to the state that it led to', async () => {
-  const machine = new CoordinationMachine(inFormat5(allReducers()));
+  const machine = new CoordinationMachine(inFormat(5, allReducers()));
   stateAfter(await recordsIn(await earlier('log')), machine);
   const before = decodeValue(await earlier('state'));
   expect(before).toMatchObject({ value: { format: 4 } });
@@ -139,7 +139,7 @@ it('in format 4, with commands of every kind, leads to the state that it led to'
  * same commands, and store the refusal as a code.
  */
 it.each([0, 1, 2, 3, 4])('in format 4 lets a group go on, if %i validators have its checkpoint', async (written) => {
-  const group = new GroupWorld({ seed: 1, reducers: () => inFormat5(allReducers()) });
+  const group = new GroupWorld({ seed: 1, reducers: () => inFormat(5, allReducers()) });
   await group.world.run(60_000); // The clocks must be later than in the run that wrote the logs.
   for (const [index, identity] of identities.entries()) {
     const records = await recordsIn(gunzipSync(await earlier(`validator-${index}.gz`)));
@@ -153,7 +153,7 @@ it.each([0, 1, 2, 3, 4])('in format 4 lets a group go on, if %i validators have 
   }
   const [first, second, third] = group.nodes as [GroupNode, GroupNode, GroupNode];
   const submit = (node: GroupNode, command: { kind: string; [field: string]: unknown }) =>
-    group.world.settled(clientOf(node).repeat(command, { isPatient: true, withinMs: 60_000 }));
+    group.world.settled(clientOf(node).repeat(command, { retryUnsent: true, withinMs: 60_000 }));
   const terms = termsFromOptions({ id: 'b', participants: ['a', 'b'], leaseMs: 3_600_000 });
   const homes = [first.id, second.id].map(tagOf);
   expect(

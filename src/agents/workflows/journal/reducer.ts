@@ -13,10 +13,9 @@
  * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Value } from '../../../base/value.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type {
-  Need,
+  QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
@@ -40,7 +39,6 @@ import {
   runTopic,
   type Written,
 } from './commands.ts';
-import { convert } from './convert.ts';
 import { add, isStale } from './entries.ts';
 import { assign, end, handOver, release } from './owners.ts';
 import { answerTo } from './queries.ts';
@@ -70,7 +68,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   readonly commands = journalCommands;
   readonly queries = journalQueries;
 
-  needOf(command: JournalCommand): Need {
+  quotaClassOf(command: JournalCommand): QuotaClass {
     switch (command.kind) {
       case 'journal.start':
         return command.parent === undefined ? 'new' : 'open';
@@ -117,13 +115,9 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       else expire(change, run);
     });
   }
-
-  convert(snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext): void {
-    changing(context, (change) => convert(change, snapshot, deadlines));
-  }
 }
 
-function changing<T>(context: RowContext, act: (change: Change) => T): T {
+export function changing<T>(context: RowContext, act: (change: Change) => T): T {
   const change = new Change(context);
   const result = act(change);
   doChores(change);

@@ -8,7 +8,7 @@ import type { Answer } from '../machine/context.ts';
 import { limitIn, reasonIn, type Wording } from '../machine/refusals.ts';
 
 /** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
-export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
+export type ErrorMessages = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
 
 export interface Refusal {
   readonly code: ErrorCode;
@@ -16,15 +16,15 @@ export interface Refusal {
 }
 
 /** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
-export function accepted(answer: Answer, sentences: Sentences = {}, wording: Wording = {}): Value {
+export function unwrap(answer: Answer, messages: ErrorMessages = {}, wording: Wording = {}): Value {
   if (answer.ok) return answer.value;
-  throw refusalError(answer, sentences, wording);
+  throw refusalError(answer, messages, wording);
 }
 
-export function refusalError(refusal: Refusal, sentences: Sentences, wording: Wording): QuorateError {
+export function refusalError(refusal: Refusal, messages: ErrorMessages, wording: Wording): QuorateError {
   const { code, data } = refusal;
   if (code === 'LIMIT_EXCEEDED' && data['what'] === 'storage') return new QuorateError(code, noRoom(data), data);
-  return new QuorateError(code, sentences[code]?.(data) ?? defaultMessage(refusal, wording), data);
+  return new QuorateError(code, messages[code]?.(data) ?? defaultMessage(refusal, wording), data);
 }
 
 function noRoom({ used, wanted, quota, limit }: ErrorData): string {
@@ -48,7 +48,7 @@ function defaultMessage({ code, data }: Refusal, wording: Wording): string {
  * Parses a value from the validators. Throws `WRONG_VERSION` for an unexpected shape: enough validators agreed on the
  * value, so it is not forged.
  */
-export function understood<S extends v.GenericSchema>(schema: S, value: unknown): v.InferOutput<S> {
+export function parseReply<S extends v.GenericSchema>(schema: S, value: unknown): v.InferOutput<S> {
   const parsed = v.safeParse(schema, value);
   if (parsed.success) return parsed.output;
   throw otherVersion();

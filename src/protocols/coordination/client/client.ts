@@ -15,7 +15,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes, maxValueBytes } from '../machine/limits.ts';
-import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
+import { decodeStored, otherVersion, parseReply, unwrap } from './answers.ts';
 import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { mayBeEarly, Upgrade } from './upgrade.ts';
@@ -177,7 +177,7 @@ export class CommandClient {
    * up, rejects with the last error, or with `UNKNOWN_OUTCOME` if any attempt ended that way and so may have run.
    */
   async retry<T>(attempt: (options: OrderingOptions) => Promise<T>, options: RetryOptions = {}): Promise<T> {
-    const { signal, isPatient = false } = options;
+    const { signal, retryUnsent = false } = options;
     const isBounded = options.withinMs !== undefined;
     const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.patience(options.timeoutMs);
     const { withinMs = timeoutMs } = options;
@@ -195,7 +195,7 @@ export class CommandClient {
         if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
         backoff ??= new Backoff(rng, firstPauseMs, longestPauseMs);
         const pauseMs = backoff.next();
-        const goesOn = isPatient || unknown !== undefined;
+        const goesOn = retryUnsent || unknown !== undefined;
         if (!goesOn || clock.now() + pauseMs >= until) throw unknown ?? error;
         await pause(clock, pauseMs, signal);
       }
@@ -261,7 +261,7 @@ export class CommandClient {
     let after: Value;
     do {
       const where = after === undefined ? query : { ...query, after };
-      const page = understood(schema, accepted(await this.query(where, options)));
+      const page = parseReply(schema, unwrap(await this.query(where, options)));
       yield page;
       after = next(page);
     } while (after !== undefined);

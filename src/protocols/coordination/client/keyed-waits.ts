@@ -3,7 +3,7 @@
  * is decoded once and reaches only the waits for its key, and their reads take turns.
  */
 import * as v from 'valibot';
-import { Slots } from '../../../base/runtime/slots.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Value } from '../../../base/value.ts';
 
 export interface TopicListener {
@@ -25,7 +25,7 @@ const keyed = v.object({ key: v.string() });
 export class KeyedWaits {
   readonly #subscribe: Subscribe;
   readonly #topics = new Map<string, Topic>();
-  readonly #reads = new Slots(maxReads);
+  readonly #reads = new Semaphore(maxReads);
 
   constructor(subscribe: Subscribe) {
     this.#subscribe = subscribe;
@@ -47,11 +47,11 @@ export class KeyedWaits {
 
   /** Runs `read` when it is its turn. Rejects with the reason of `signal` if that aborts first. */
   async inTurn(read: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
-    if (!this.#reads.take()) await this.#reads.enter(signal);
+    if (!this.#reads.tryAcquire()) await this.#reads.acquire(signal);
     try {
       await read(signal);
     } finally {
-      this.#reads.leave();
+      this.#reads.release();
     }
   }
 

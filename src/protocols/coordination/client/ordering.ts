@@ -19,7 +19,7 @@ export interface OrderingOptions {
 
 /** How a command with large values is sent. */
 export interface SubmitOptions extends OrderingOptions {
-  /** How far its large values may fill the quota (see `Need`). Default `new`. */
+  /** How far its large values may fill the quota (see `QuotaClass`). Default `new`. */
   readonly need?: 'new' | 'open' | undefined;
   /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
   readonly lane?: string | undefined;
@@ -29,7 +29,7 @@ export interface RetryOptions extends SubmitOptions {
   /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
   readonly withinMs?: number | undefined;
   /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
-  readonly isPatient?: boolean;
+  readonly retryUnsent?: boolean;
 }
 
 /** A command or query before the machine checks it. */

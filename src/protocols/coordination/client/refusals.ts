@@ -3,7 +3,7 @@ import type { ErrorCode, ErrorData, QuorateError } from '../../../base/errors.ts
 import type { Value } from '../../../base/value.ts';
 import type { Answer, Details } from '../machine/context.ts';
 import { reasonIn, type Wording } from '../machine/refusals.ts';
-import { accepted, type Refusal, refusalError, type Sentences } from './answers.ts';
+import { type ErrorMessages, type Refusal, refusalError, unwrap } from './answers.ts';
 
 export interface Refusals<Limit extends string, Reason extends string> {
   /** For the reducer: returns a refusal. */
@@ -11,8 +11,8 @@ export interface Refusals<Limit extends string, Reason extends string> {
   /** For the reducer: returns a `LIMIT_EXCEEDED` refusal. */
   tooMany(what: Limit, limit: number, about?: Details<Reason, Limit>): Answer;
   /** For handles: returns the value of an answer, or throws its refusal as an error. */
-  accepted(answer: Answer, sentences?: Sentences): Value;
-  refusalError(refusal: Refusal, sentences: Sentences): QuorateError;
+  accepted(answer: Answer, sentences?: ErrorMessages): Value;
+  refusalError(refusal: Refusal, sentences: ErrorMessages): QuorateError;
   reasonIn(data: ErrorData): string;
 }
 
@@ -33,7 +33,7 @@ export function defineRefusals<
   return {
     refused: (code, data = {}) => ({ ok: false, code, data }),
     tooMany: (what, limit, about) => ({ ok: false, code: 'LIMIT_EXCEEDED', data: { ...about, what, limit } }),
-    accepted: (answer, sentences) => accepted(answer, sentences, wording),
+    accepted: (answer, sentences) => unwrap(answer, sentences, wording),
     refusalError: (refusal, sentences) => refusalError(refusal, sentences, wording),
     reasonIn: (data) => reasonIn(data, wording),
   };

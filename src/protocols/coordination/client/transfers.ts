@@ -6,7 +6,7 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 
-export interface Patience {
+export interface TransferOptions {
   /** The longest time without progress, in milliseconds. */
   readonly stallMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -40,7 +40,7 @@ export class Transfers {
     this.#capacity = capacity;
   }
 
-  async run<T>(weight: number, patience: Patience, work: (transfer: Transfer) => Promise<T>): Promise<T> {
+  async run<T>(weight: number, patience: TransferOptions, work: (transfer: Transfer) => Promise<T>): Promise<T> {
     const turn = Promise.withResolvers<void>();
     const place = { weight, start: turn.resolve };
     this.#queue.add(place);
@@ -64,7 +64,7 @@ export class Transfers {
   }
 
   /** Waits behind other transfers, for as long as any of them makes progress. */
-  behind<T>(promise: Promise<T>, patience: Patience): Promise<T> {
+  behind<T>(promise: Promise<T>, patience: TransferOptions): Promise<T> {
     return this.#watched(
       patience,
       () => this.#progressAt,
@@ -92,7 +92,7 @@ export class Transfers {
   }
 
   async #watched<T>(
-    { stallMs, signal, stalled }: Patience,
+    { stallMs, signal, stalled }: TransferOptions,
     progressAt: () => number,
     work: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {

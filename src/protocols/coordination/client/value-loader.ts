@@ -6,7 +6,7 @@ import { Backoff } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import type { Answer } from '../machine/context.ts';
 import { assemble, type FetchChunks } from '../values/tree-walk.ts';
-import { accepted, understood } from './answers.ts';
+import { parseReply, unwrap } from './answers.ts';
 import type { Ordering, OrderingOptions, Sent } from './ordering.ts';
 import { type Transfer, Transfers } from './transfers.ts';
 
@@ -61,7 +61,7 @@ export class ValueLoader {
         });
         if (left.size === 0) return;
         const answer = await query({ kind: 'values.known', values: [value] }, { signal, timeoutMs });
-        if (!understood(knownSchema, accepted(answer))[0]) throw released(value);
+        if (!parseReply(knownSchema, unwrap(answer))[0]) throw released(value);
         await pause(clock, backoff.next(), signal);
       }
     };

@@ -17,7 +17,7 @@ import { reservationMs } from '../machine/values-reducer.ts';
 import { keyOf, maxUploads } from '../values/carrier.ts';
 import { type CutValue, cut } from '../values/chunk-tree.ts';
 import type { Ordering, RetryOptions, Sent } from './ordering.ts';
-import { type Patience, type Transfer, Transfers } from './transfers.ts';
+import { type Transfer, type TransferOptions, Transfers } from './transfers.ts';
 
 /** A slow upload renews its reservation this often, in milliseconds. */
 const renewMs = reservationMs / 10;
@@ -34,7 +34,7 @@ export interface SenderParts {
 /** One call of `send`. */
 interface Sending {
   readonly options: RetryOptions;
-  readonly patience: Patience;
+  readonly patience: TransferOptions;
   readonly cuts: Map<Uint8Array, CutValue>;
   /** True if a reservation may have ended: another command has had one of these values. */
   isShared: boolean;

@@ -31,7 +31,7 @@ export function reportLostProcess(
   epoch: number,
   signal?: AbortSignal,
 ): void {
-  client.repeat({ kind: 'lost', node, epoch }, { withinMs, isPatient: true, signal }).catch((error: unknown) => {
+  client.repeat({ kind: 'lost', node, epoch }, { withinMs, retryUnsent: true, signal }).catch((error: unknown) => {
     if (!isExpected(error)) onError(error, 'reporting a process that has ended');
   });
 }

@@ -21,7 +21,7 @@ import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
 import type { AnyReducer } from './reducer.ts';
 import { RowMachine } from './row-machine.ts';
-import type { AnyRowReducer } from './row-reducer.ts';
+import type { AnyRowReducer, Converter } from './row-reducer.ts';
 import { noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { node, schemaFor, whole } from './shapes.ts';
@@ -48,7 +48,7 @@ const workBytes = 16;
 /** A no-op that advances agreed time when no other command does. */
 export const tickCommand: Uint8Array = encodePayload({ kind: 'tick' }, 64);
 
-export const isOnRows = (reducer: AnyReducer | AnyRowReducer): reducer is AnyRowReducer => 'needOf' in reducer;
+export const isOnRows = (reducer: AnyReducer | AnyRowReducer): reducer is AnyRowReducer => 'quotaClassOf' in reducer;
 
 export class CoordinationMachine implements Application {
   readonly tree: RowTree;
@@ -71,18 +71,16 @@ export class CoordinationMachine implements Application {
     return [...this.#memory.reducers, ...this.#rows.reducers];
   }
 
-  /** Moves to a later format. Only the step from format 5 converts anything. */
-  protected upgradeTo(format: number): void {
+  /** Moves to a later format, in which these reducers take over the state of those in memory that have their names. */
+  protected convert(format: number, reducers: readonly AnyRowReducer[], converters: Record<string, Converter>): void {
     this.#rows.format = format;
-    if (!this.#rows.isUsed) this.convert(this.reducersFor(format).filter(isOnRows));
-  }
-
-  /** Moves to rows. Each of these reducers takes over the state of the one in memory that has its name. */
-  protected convert(reducers: readonly AnyRowReducer[]): void {
     this.#rows.use(reducers);
     for (const { name } of reducers) {
       const former = this.#memory.remove(name);
-      if (former !== undefined) this.#rows.convert(name, former.snapshot, former.deadlines);
+      if (former === undefined) continue;
+      const converter = converters[name];
+      if (converter === undefined) throw new Error(`'${name}' cannot take over its state from memory.`);
+      this.#rows.write(name, (context) => converter(former.snapshot, former.deadlines, context));
     }
   }
 

@@ -1,7 +1,7 @@
 /** What the quota admits. All shares are fractions of it, and the same at every replica. */
 import { maxFaulty, quorum } from '../../pbft/quorum.ts';
 import type { Totals } from './accounts.ts';
-import type { Need } from './row-reducer.ts';
+import type { QuotaClass } from './row-reducer.ts';
 
 /** The quota until a validator declares one. */
 export const firstQuotaBytes = 4 * 1024 * 1024 * 1024;
@@ -20,7 +20,7 @@ export const reserveShare = 1.5;
 const fairShare = ({ quota, nodes }: Pick<Totals, 'quota' | 'nodes'>): number => Math.floor(quota / (nodes + 1));
 
 /** Returns how many bytes may be in use after a command of a node that is then charged for `ofNode()` bytes. */
-export function limitFor(need: Need, totals: Totals, ofNode: () => number): number {
+export function limitFor(need: QuotaClass, totals: Totals, ofNode: () => number): number {
   if (need === 'end') return Number.POSITIVE_INFINITY;
   if (need === 'open') return Math.floor(totals.quota * reserveShare);
   const common = Math.floor(totals.quota * commonShare);

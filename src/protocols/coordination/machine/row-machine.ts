@@ -1,7 +1,6 @@
 /** Runs the reducers that work on rows. Each command or deadline is a transaction, and a command must fit the quota. */
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Value } from '../../../base/value.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { bytesOfNode } from './accounts.ts';
@@ -102,7 +101,7 @@ export class RowMachine {
         this.#values.release(client, value, this.#entry(this.#values.name, client)[1]);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
       if (store.totals.bytes <= used) return answer;
-      const limit = limitFor(reducer.needOf(command), store.totals, () =>
+      const limit = limitFor(reducer.quotaClassOf(command), store.totals, () =>
         bytesOfNode(store.reader, store.totals, client),
       );
       isRefused = store.totals.bytes > limit;
@@ -125,11 +124,9 @@ export class RowMachine {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));
   }
 
-  convert(name: string, snapshot: Value, deadlines: ReadonlyMap<string, number>): void {
-    this.#transact(name, (reducer, context) => {
-      if (reducer.convert === undefined) throw new Error(`'${name}' cannot take over its state from format 5.`);
-      reducer.convert(snapshot, deadlines, context);
-    });
+  /** Writes rows of the reducer `name`, outside any command. */
+  write(name: string, work: (context: RowContext) => void): void {
+    this.#transact(name, (_, context) => work(context));
   }
 
   get #isShort(): boolean {

@@ -11,7 +11,7 @@ import type { Payer, RowReader, Rows } from './rows.ts';
  * - `open`: it continues work that was accepted. Refused only when the reserve beyond the quota is used up too.
  * - `end`: it ends work. Never refused, so it must add little, and only once for each piece of work.
  */
-export type Need = 'new' | 'open' | 'end';
+export type QuotaClass = 'new' | 'open' | 'end';
 
 export interface RowDeadline {
   /** Agreed time, in whole milliseconds. */
@@ -39,7 +39,7 @@ export interface RowCommandContext extends RowContext {
   readonly client: NodeId;
   /**
    * Runs a command of another reducer on rows, as if `client` had sent it, in this transaction and under this command's
-   * `Need`. If it is refused, this command must be refused too: only that takes back what it wrote.
+   * `QuotaClass`. If it is refused, this command must be refused too: only that takes back what it wrote.
    */
   forward(command: { readonly kind: string }, client: NodeId): Answer;
 }
@@ -58,7 +58,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   readonly queries: v.GenericSchema<unknown, Query>;
   /** Returns the first format that knows this request with all its fields. Earlier ones refuse it as malformed. */
   since?(request: Command | Query): number;
-  needOf(command: Command): Need;
+  quotaClassOf(command: Command): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: RowReader): Answer;
   /**
@@ -70,8 +70,9 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   lost?(node: NodeId, epoch: number, context: RowContext): void;
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
   isBlank?(rows: RowReader): boolean;
-  /** Writes the rows for what the reducer of this name held in format 5: its snapshot, and its deadlines by key. */
-  convert?(snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext): void;
 }
 
 export type AnyRowReducer = RowReducer<{ kind: string }, { kind: string }>;
+
+/** Writes the rows for what a reducer held in memory: its snapshot, and its deadlines by key. */
+export type Converter = (snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext) => void;

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { bytesOfNode, largestAccounts, type Totals } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
 import { quotaAmong } from './quota.ts';
-import type { Need, RowCommandContext, RowReducer } from './row-reducer.ts';
+import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
 import { rowsFormat } from './snapshot.ts';
@@ -78,7 +78,7 @@ export class StorageReducer implements RowReducer<Command, Query> {
     return (request.kind === 'storage.ready' && request.format) || rowsFormat;
   }
 
-  needOf(): Need {
+  quotaClassOf(): QuotaClass {
     return 'end';
   }
 

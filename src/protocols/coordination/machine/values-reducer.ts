@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { encodeReference, maxLargeValueBytes, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from './context.ts';
-import type { Need, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
+import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { reservingReducer } from './row-store.ts';
 import { table } from './rows.ts';
 import { whole } from './shapes.ts';
@@ -42,7 +42,7 @@ export class ValuesReducer implements RowReducer<Command, Query> {
     this.#values = values;
   }
 
-  needOf(command: Command): Need {
+  quotaClassOf(command: Command): QuotaClass {
     return command.kind === 'values.reserve' ? command.need : 'end';
   }
 

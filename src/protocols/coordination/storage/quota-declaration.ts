@@ -1,7 +1,7 @@
 /** A validator tells its group how much it can store: what its options say, or else what its disk and memory allow. */
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import { accepted, understood } from '../client/answers.ts';
+import { parseReply, unwrap } from '../client/answers.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import { leastQuotaBytes, mostQuotaBytes, reserveShare } from '../machine/quota.ts';
 import { roomFormat, usageSchema } from '../machine/storage-reducer.ts';
@@ -46,7 +46,7 @@ const noRoom: Room = { freeDiskBytes: 0, memoryBytes: Number.POSITIVE_INFINITY }
 export async function declareQuota(tools: CoordinationTools, source: QuotaSource, signal: AbortSignal): Promise<void> {
   const { client, clock } = tools;
   const { chosenBytes, f } = source;
-  const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+  const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
   let [usedBytes, last] = [0, { bytes: 0, isFull: false, knowsRoom: false }];
   const look = async (): Promise<void> => {
     const hasRunOut = source.hasRunOut();
@@ -63,11 +63,11 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     if (isSame && Math.abs(guess - last.bytes) < last.bytes * worthDeclaring) return;
     if (chosenBytes === undefined) {
       const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
-      usedBytes = understood(usageSchema, accepted(answer)).bytes;
+      usedBytes = parseReply(usageSchema, unwrap(answer)).bytes;
     }
     last = { bytes: quota() ?? guess, isFull, knowsRoom };
     const more = knowsRoom && { room: { isMeasured: chosenBytes === undefined, isFull, f } };
-    accepted(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
+    unwrap(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
   };
   try {
     await client.until({

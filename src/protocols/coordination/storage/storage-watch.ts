@@ -10,7 +10,7 @@ import { encodePayload } from '../../../base/encoding/payload.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Allowance } from '../../../p2p/limits/allowance.ts';
-import { accepted, understood } from '../client/answers.ts';
+import { parseReply, unwrap } from '../client/answers.ts';
 import { orderingOptions } from '../client/arguments.ts';
 import { isExpected } from '../client/client.ts';
 import type { InScope, OrderingOptions } from '../client/ordering.ts';
@@ -174,7 +174,7 @@ export class StorageWatch {
 
   async #readUsage(within: OrderingOptions): Promise<StorageUsage> {
     const { client, clock } = this.#tools;
-    this.#usage = understood(usageSchema, accepted(await client.query({ kind: 'storage.usage' }, within)));
+    this.#usage = parseReply(usageSchema, unwrap(await client.query({ kind: 'storage.usage' }, within)));
     const usage = describeUsage(this.#usage, clock.wallNow());
     this.#onUsage(usage);
     return usage;
@@ -189,6 +189,6 @@ export class StorageWatch {
     }
     const command = { kind: 'machines.submit', name, version, command: encodePayload(null, 8) };
     const answer = await this.#tools.client.submit(command, within);
-    this.#notUpgraded = answer.ok ? undefined : understood(v.array(knownNode), answer.data['waitingFor']);
+    this.#notUpgraded = answer.ok ? undefined : parseReply(v.array(knownNode), answer.data['waitingFor']);
   }
 }

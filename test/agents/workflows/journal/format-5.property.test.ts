@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import type { Value } from '../../../../src/base/value.ts';
-import * as former from '../../../../src/node/files/format-5/journal/commands.ts';
+import * as former from '../../../../src/migrate/format-5/journal/commands.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { FormerMachine, Journals, nodes } from './journals.ts';
 import { opening, resolved, scripts } from './scripts.ts';

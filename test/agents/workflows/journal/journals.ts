@@ -1,12 +1,15 @@
 /** A machine with only the journal, and four nodes that talk to it. */
+
 import { expect } from 'vitest';
 import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
 import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { JournalReducer as FormerReducer } from '../../../../src/node/files/format-5/journal/reducer.ts';
+import { JournalReducer as FormerReducer } from '../../../../src/migrate/format-5/journal/reducer.ts';
+import { converters } from '../../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
+import { newestFormat } from '../../../../src/protocols/coordination/machine/snapshot.ts';
 import type { Usage } from '../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 
@@ -28,7 +31,7 @@ export class FormerMachine extends CoordinationMachine {
   }
 
   upgrade(): void {
-    this.convert([new JournalReducer()]);
+    this.convert(newestFormat, [new JournalReducer()], converters);
   }
 }
 

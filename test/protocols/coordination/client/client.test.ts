@@ -28,7 +28,7 @@ describe('a command that may run twice', () => {
 
   test('is not sent again while it has certainly not run, unless the caller is patient', async () => {
     expect(await repeated(['before'])).toMatchObject({ outcome: 'NO_QUORUM' });
-    expect(await repeated(['before', 'before'], { isPatient: true })).toMatchObject({ outcome: 'answered' });
+    expect(await repeated(['before', 'before'], { retryUnsent: true })).toMatchObject({ outcome: 'answered' });
   });
 
   test('ends with an unknown outcome when one try may have run, whatever the last one says', async () => {
@@ -41,7 +41,7 @@ describe('a command that may run twice', () => {
     const { client, self } = order.node();
     order.fail(self, 'before');
     const stop = new AbortController();
-    const outcome = client.repeat(count, { signal: stop.signal, isPatient: true });
+    const outcome = client.repeat(count, { signal: stop.signal, retryUnsent: true });
     await settle();
     stop.abort(new Error('enough'));
     await expect(outcome).rejects.toThrow('enough');

@@ -11,7 +11,7 @@ test('deadlines that one batch leaves over are handled without a pause', async (
     name: 'bells',
     commands: v.object({ kind: v.string() }),
     queries: v.never(),
-    needOf: () => 'new',
+    quotaClassOf: () => 'new',
     query: () => done(),
     apply(_, { schedule, client, time }) {
       const at = Math.floor(time) + 1_000;

@@ -1,5 +1,6 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
+import { createReducers } from '../../../../src/agents/reducers.ts';
 import type { Due } from '../../../../src/agents/schedules/commands.ts';
 import { fencedAfter } from '../../../../src/agents/states/lineage.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
@@ -7,7 +8,6 @@ import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { createReducers } from '../../../../src/node/wiring/machine.ts';
 import {
   CoordinationMachine,
   type MachineEvent,

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
-import { createMachine } from '../../../../src/node/files/format-5/machine.ts';
+import { createMachine } from '../../../../src/migrate/machine.ts';
 import {
   CoordinationMachine,
   orderedRead,

@@ -31,7 +31,7 @@ const reducer: RowReducer<v.InferOutput<typeof change>, v.InferOutput<typeof lis
   name: 'notes',
   commands: change,
   queries: list,
-  needOf: ({ need }) => need,
+  quotaClassOf: ({ need }) => need,
   apply({ key, name, value, keep, fails }, context) {
     const payer = { node: context.client, name };
     const before = context.rows.get(notes, [key])?.due;

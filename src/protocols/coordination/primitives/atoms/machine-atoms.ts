@@ -6,7 +6,7 @@ import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { checkNames, orderingOptions, readArguments, readOptions, signalArguments } from '../../client/arguments.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions, Sent } from '../../client/ordering.ts';
@@ -88,7 +88,7 @@ function number(answer: Answer, whose: string): number {
     limit === undefined
       ? `${whose} was not changed: the result would exceed the safe integers (±(2^53 − 1)).`
       : undefined;
-  return understood(integer, accepted(answer, { LIMIT_EXCEEDED: tooFar }));
+  return parseReply(integer, accepted(answer, { LIMIT_EXCEEDED: tooFar }));
 }
 
 function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
@@ -122,7 +122,7 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
   const readPage = async (given: ReadOptions | undefined) => {
     const { query, options } = pageQuery(given);
     const answer = await client.query(query, options);
-    const page = understood(pageSchema, accepted(answer));
+    const page = parseReply(pageSchema, accepted(answer));
     return { entries: await Array.fromAsync(reader.entriesOf([page], options)), next: page.next };
   };
   return {
@@ -133,15 +133,15 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
     },
     async set(of, value, options) {
       const { ifVersion } = checkCall('map.set', writeArguments, options, { key: of });
-      return { version: understood(integer, written(await submitSet(of, value, ifVersion, options))) };
+      return { version: parseReply(integer, written(await submitSet(of, value, ifVersion, options))) };
     },
     async compareAndSet(of, expectedVersion, value, options) {
       checkCall('map.compareAndSet', compareArguments, options, { key: of, expectedVersion });
       const answer = await submitSet(of, value, expectedVersion, options);
       if (answer.ok || answer.code !== 'CONFLICT') {
-        return { ok: true, version: understood(integer, written(answer)) };
+        return { ok: true, version: parseReply(integer, written(answer)) };
       }
-      const { actual, value: bytes } = understood(conflictSchema, answer.data);
+      const { actual, value: bytes } = parseReply(conflictSchema, answer.data);
       const present = bytes && (await reader.loaded(of, [bytes, actual], options));
       return { ok: false, version: present?.version ?? 0, value: present?.value };
     },

@@ -1,7 +1,7 @@
 /** Reads entries with their values. A large value may be replaced while it is loaded; its entry is then read again. */
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import { isReleased, understood } from '../../client/answers.ts';
+import { isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import type { MapEntry } from './atoms.ts';
@@ -63,7 +63,7 @@ export class MapReader<V> {
 
   async #stored(key: string, options: ReadOptions | undefined): Promise<Stored | undefined> {
     const found = accepted(await this.#client.query({ kind: 'map.get', name: this.#name, key }, options));
-    return found === undefined ? undefined : understood(storedSchema, found);
+    return found === undefined ? undefined : parseReply(storedSchema, found);
   }
 }
 

@@ -4,11 +4,9 @@
  */
 import * as v from 'valibot';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
-import type { Need, RowCommandContext, RowContext, RowReducer } from '../../machine/row-reducer.ts';
+import type { QuotaClass, RowCommandContext, RowReducer } from '../../machine/row-reducer.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
 import { bytes, integer, isStoredValue, name, whole } from '../../machine/shapes.ts';
 import { refused } from './refusals.ts';
@@ -38,26 +36,22 @@ const mapQuery = v.variant('kind', [
   /** The version of the latest change of any entry; 0 before the first. */
   v.strictObject({ kind: v.literal('map.last'), name }),
 ]);
-const mapSnapshot = v.array(v.strictTuple([name, version, v.array(v.strictTuple([key, bytes(), version]))]));
 
 export type MapCommand = v.InferOutput<typeof mapCommand>;
 export type MapQuery = v.InferOutput<typeof mapQuery>;
 
 type Entry = readonly [bytes: Uint8Array, version: number];
 
-const entries = table<readonly [map: string, key: string], Entry>('map.entry');
+export const entries = table<readonly [map: string, key: string], Entry>('map.entry');
 /** An empty map is kept, so that listeners can verify that they missed nothing. */
-const lastChange = table<[map: string], number>('map.last');
-
-/** Format 5 did not record who wrote an entry. */
-const unknownWriter = '' as NodeId;
+export const lastChange = table<[map: string], number>('map.last');
 
 export class MapReducer implements RowReducer<MapCommand, MapQuery> {
   readonly name = 'map';
   readonly commands = mapCommand;
   readonly queries = mapQuery;
 
-  needOf({ kind }: MapCommand): Need {
+  quotaClassOf({ kind }: MapCommand): QuotaClass {
     return kind === 'map.set' ? 'new' : 'end';
   }
 
@@ -82,14 +76,6 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
     if (query.kind === 'map.get') return done(rows.get(entries, [query.name, query.key]));
     const last = rows.get(lastChange, [query.name]) ?? 0;
     return done(query.kind === 'map.last' ? last : { last, ...page(rows, query) });
-  }
-
-  convert(snapshot: Value, _deadlines: unknown, { rows }: RowContext): void {
-    for (const [name, last, listed] of v.parse(mapSnapshot, snapshot)) {
-      const payer = { node: unknownWriter, name };
-      rows.put(lastChange, [name], last, payer);
-      for (const [key, ...entry] of listed) rows.put(entries, [name, key], entry, payer);
-    }
   }
 }
 

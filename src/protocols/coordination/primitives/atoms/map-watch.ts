@@ -11,7 +11,7 @@ import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { decodeStored, isReleased, understood } from '../../client/answers.ts';
+import { decodeStored, isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient, Following } from '../../client/client.ts';
 import { integer } from '../../machine/shapes.ts';
 import type { MapChange } from './atoms.ts';
@@ -148,7 +148,7 @@ class MapSource {
   /** Loads a large value, and outlasts a lost quorum as the watch does. Returns undefined if it was released. */
   async load(stored: Uint8Array): Promise<Uint8Array | undefined> {
     const { client } = this.#target;
-    const patience = { signal: this.#over.signal, isPatient: true, withinMs: Number.POSITIVE_INFINITY };
+    const patience = { signal: this.#over.signal, retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
     try {
       return await client.retry((options) => client.load(stored, options), patience);
     } catch (error) {
@@ -176,7 +176,7 @@ class MapSource {
   }
 
   #onEvent(payload: Value): void {
-    const change = understood(changeSchema, payload);
+    const change = parseReply(changeSchema, payload);
     this.#waiting.push(change);
     this.#waitingBytes += change.value?.length ?? 0;
     if (this.#waiting.length > maxWaiting || this.#waitingBytes > maxWaitingBytes) {
@@ -206,7 +206,7 @@ class MapSource {
     if (!this.#isRead) return;
     const { client, map } = this.#target;
     const [doubt, known] = [this.#doubt, this.#last];
-    const latest = understood(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
+    const latest = parseReply(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
     // If a gap arrived meanwhile, keep its mark for the next check.
     if (this.#doubt === doubt) this.#doubt = latest;
     const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);

@@ -2,7 +2,7 @@
 import { checked } from '../../../../base/checks/arguments.ts';
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
-import { type Sentences, understood } from '../../client/answers.ts';
+import { type ErrorMessages, parseReply } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import type { AuctionOptions, AuctionState, AuctionTerms, Bidder } from './auctions.ts';
 import { type AuctionView, viewSchema } from './book.ts';
@@ -44,7 +44,7 @@ function mechanismTerms(options: AuctionOptions, reserve: number): Record<string
   }
 }
 
-export const viewFrom = (answer: Answer): AuctionView => understood(viewSchema, accepted(answer, sentences));
+export const viewFrom = (answer: Answer): AuctionView => parseReply(viewSchema, accepted(answer, sentences));
 
 export function publicTerms({ resource, ...terms }: OrderedTerms): AuctionTerms {
   const decoded = decodeValue(resource);
@@ -57,7 +57,7 @@ export function stateFrom({ opening: _, ...view }: AuctionView, terms = publicTe
   return { ...view, terms, bids: result === undefined ? view.bids : [...result.bids, ...result.unrevealed] };
 }
 
-export const sentences: Sentences = {
+export const sentences: ErrorMessages = {
   NOT_FOUND: ({ id }) => `Auction '${id}' does not exist. Check the id. Finished auctions are kept for up to an hour.`,
   ALREADY_EXISTS: ({ id }) =>
     `Auction '${id}' already exists with different terms. Join it with joinAuction, or choose another id.`,

@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { orderingArguments, orderingOptions, signalArguments } from '../../client/arguments.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
@@ -106,7 +106,7 @@ export class AuctionHandle implements Auction {
 
   async #bidOpenly(agent: string, amount: number, options: OrderingOptions): Promise<number> {
     const command = { kind: 'auction.bid', ...this.#auction, agent, amount };
-    return understood(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
+    return parseReply(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
   }
 
   /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */

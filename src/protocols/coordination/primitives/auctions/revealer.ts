@@ -3,7 +3,7 @@
  * the encrypted amounts are in the ordered state.
  */
 import * as v from 'valibot';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { isRetryable } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { sentences, viewFrom } from './answers.ts';
@@ -54,7 +54,7 @@ export class Revealer {
     if (!bids.some(({ node, amount }) => node === self && amount === undefined)) return;
     try {
       const answer = await client.query({ kind: 'auction.sealed', id, opening, node: self });
-      const own = understood(sealedSchema, accepted(answer, sentences));
+      const own = parseReply(sealedSchema, accepted(answer, sentences));
       await Promise.all(own.map((bid) => this.#revealOne(id, opening, bid)));
     } catch (error) {
       if (!isRetryable(error)) this.#tools.onError(error, `revealing in auction '${id}'`);

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import type { Sent } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
@@ -106,7 +106,7 @@ export class GroupClient {
   ): Promise<v.InferOutput<typeof openedSchema>> {
     const nonce = this.#tools.rng.bytes(16);
     const answer = await this.#submit({ kind: 'barrier.open', id, terms, nonce, homes }, options);
-    return understood(openedSchema, accepted(answer, sentences));
+    return parseReply(openedSchema, accepted(answer, sentences));
   }
 
   async arrive(arrival: AgreedTry & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
@@ -120,7 +120,7 @@ export class GroupClient {
       if (typeof generation === 'number') return { state: 'other-generation', generation };
       if (typeof attempt === 'number') return { state: 'old-attempt', attempt };
     }
-    return understood(standingSchema, accepted(answer, sentences));
+    return parseReply(standingSchema, accepted(answer, sentences));
   }
 
   /** Submits several arrivals at once. `refused` holds the indexes of those that were not counted. */
@@ -130,7 +130,7 @@ export class GroupClient {
     readonly arrivals: readonly RelayedArrival[];
   }): Promise<{ readonly standing: Standing; readonly refused: readonly number[] }> {
     const value = accepted(await this.#submit({ kind: 'barrier.relay', ...batch }, {}), sentences);
-    return { standing: understood(standingSchema, value), refused: understood(relayedSchema, value).refused };
+    return { standing: parseReply(standingSchema, value), refused: parseReply(relayedSchema, value).refused };
   }
 
   renew(renewal: AgreedTry & { readonly lost: readonly string[] }, options: OrderingOptions): Promise<Standing> {
@@ -153,7 +153,7 @@ export class GroupClient {
     this.#counters.toGroup += 1;
     try {
       const answer = await this.#tools.client.query({ kind: 'barrier.counted', at });
-      return understood(v.optional(countedSchema), accepted(answer, sentences));
+      return parseReply(v.optional(countedSchema), accepted(answer, sentences));
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#tools.onError(error, 'asking how a barrier ended');
       return undefined;
@@ -163,7 +163,7 @@ export class GroupClient {
   async status(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof statusSchema> | undefined> {
     this.#counters.toGroup += 1;
     const answer = await this.#tools.client.query({ kind: 'barrier.status', id }, options);
-    return isGone(answer) ? undefined : understood(statusSchema, accepted(answer, sentences));
+    return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, sentences));
   }
 
   certify(at: GenerationRef): Promise<Certificate> {
@@ -185,7 +185,7 @@ export class GroupClient {
 
   async #standing(command: Sent, options: OrderingOptions): Promise<Standing> {
     const answer = await this.#submit(command, options);
-    return isGone(answer) ? { state: 'forgotten' } : understood(standingSchema, accepted(answer, sentences));
+    return isGone(answer) ? { state: 'forgotten' } : parseReply(standingSchema, accepted(answer, sentences));
   }
 
   #submit(command: Sent, options: OrderingOptions): Promise<Answer> {

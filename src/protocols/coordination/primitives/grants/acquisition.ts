@@ -8,7 +8,7 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { isExpected } from '../../client/client.ts';
 import { isOver, type Lease, leaseFromNow } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
@@ -164,7 +164,7 @@ export class Acquisition {
 
   #standing(answer: Answer): Standing {
     if (!answer.ok) throw grantError(this.#title, answer, this.#tools.nameOf);
-    const state = understood(standing, answer.value);
+    const state = parseReply(standing, answer.value);
     if (state.state === 'waiting') this.#holder = state.holder;
     return state;
   }
@@ -174,7 +174,7 @@ export class Acquisition {
     const { signal } = this.#wanted;
     const withinMs = this.#leftMs();
     if (withinMs <= 0) throw this.#timedOut();
-    return this.#tools.client.retry(attempt, { signal, withinMs, isPatient: true });
+    return this.#tools.client.retry(attempt, { signal, withinMs, retryUnsent: true });
   }
 
   #timedOut(): Error {
@@ -226,7 +226,7 @@ class Place {
   async #withdraw(): Promise<void> {
     const { client, onError } = this.#tools;
     try {
-      await client.repeat({ kind: 'grant.withdraw', id: this.id }, { withinMs: waiterMs, isPatient: true });
+      await client.repeat({ kind: 'grant.withdraw', id: this.id }, { withinMs: waiterMs, retryUnsent: true });
     } catch (error) {
       if (!isExpected(error)) onError(error, 'withdrawing a request for a grant');
     }

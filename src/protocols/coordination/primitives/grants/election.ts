@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { readArguments, signalArguments } from '../../client/arguments.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
@@ -20,7 +20,7 @@ export function orderedElection(
   const read = async (options: ReadOptions): Promise<LeaderState> => {
     const answer = await client.query({ kind: 'grant.leader', name }, options);
     if (!answer.ok) throw grantError(name, answer, nameOf);
-    return understood(leaderState, answer.value);
+    return parseReply(leaderState, answer.value);
   };
   const election: Election = {
     name,

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { Sentences } from '../../client/answers.ts';
+import type { ErrorMessages } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import { holderSchema, type KnownHolder } from './commands.ts';
 import { type ClaimTerms, termsIn } from './path-set.ts';
@@ -33,7 +33,7 @@ function describeHolder({ node, token }: KnownHolder, claim: ClaimTerms | undefi
   return `${claim.agent === undefined ? '' : `${claim.agent} on `}${nameOf(node)} (${claim.purpose})`;
 }
 
-const sentences: Sentences = {
+const sentences: ErrorMessages = {
   IDENTITY_IN_USE: ({ name }) =>
     `'${name}' was refused: a newer process has started with the identity of this node. Stop one of them, or give each a data directory of its own.`,
   ALREADY_EXISTS: ({ name, sort, permits, askedSort, asked }) =>

@@ -113,7 +113,7 @@ export class HeldGrant implements Permit, Leadership {
     const runsOutAt = clock.now() + leaseMs * 1.1;
     try {
       // A refusal means that the grant has already ended.
-      await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, isPatient: true });
+      await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, retryUnsent: true });
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return; // The release cannot be sent, so the lease will expire.
       if (!isRetryable(error)) tools.onError(error, `releasing '${this.name}'`);

@@ -5,7 +5,7 @@ import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { stopped } from '../../../../base/errors.ts';
 import { firstOf, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { checkNames, encodedWithin, givenName, readArguments, waitingOptions } from '../../client/arguments.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
@@ -64,7 +64,7 @@ export class OrderedGrants implements Grants {
     const answer = await this.#tools.client.query({ kind: 'grant.inspect', name }, options);
     if (!answer.ok) throw grantError(name, answer, this.#tools.nameOf);
     if (answer.value === undefined) return undefined;
-    return understood(inspection, answer.value);
+    return parseReply(inspection, answer.value);
   }
 
   async held(options: HeldOptions = {}, prefix = ''): Promise<readonly GrantInspection[]> {

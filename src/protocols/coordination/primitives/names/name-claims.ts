@@ -12,7 +12,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import { checkNames } from '../../client/arguments.ts';
 import { isExpected } from '../../client/client.ts';
 import { grantLost, KeptLease, type LossReason, leaseFromNow } from '../../client/lease.ts';
@@ -125,7 +125,7 @@ export class NameClaims {
   }
 
   async owner(id: AgentId, options?: ReadOptions): Promise<NameOwner | undefined> {
-    return understood(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
+    return parseReply(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
   }
 
   /** Certifies which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
@@ -174,7 +174,7 @@ export class NameClaims {
     const lease = leaseFromNow(tools.clock, usableMs);
     const answer = await tools.client.submit({ kind: 'names.open', nonce, leaseMs }, options);
     this.#requireRunning();
-    const session = understood(integer, accepted(answer));
+    const session = parseReply(integer, accepted(answer));
     if (this.#session === undefined && nonce === this.#nonce) {
       const kept = new KeptLease({
         tools,
@@ -285,7 +285,7 @@ const ownerSchema = v.optional(v.object({ node: knownNode, token: integer, grant
 
 function tokenOf(answer: Answer): number {
   if (!answer.ok && answer.code === 'ALREADY_REGISTERED') throw taken(answer.data);
-  return understood(integer, accepted(answer));
+  return parseReply(integer, accepted(answer));
 }
 
 const taken = (data: ErrorData): QuorateError =>

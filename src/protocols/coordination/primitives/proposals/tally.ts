@@ -20,7 +20,7 @@ export interface Need {
   readonly total: number;
 }
 
-export function needOf(rule: DecisionRule, participants: readonly { readonly weight: number }[]): Need {
+export function quotaClassOf(rule: DecisionRule, participants: readonly { readonly weight: number }[]): Need {
   const heads = participants.length;
   const weight = participants.reduce((sum, one) => sum + one.weight, 0);
   if (rule === 'majority') return { counts: 'weight', needed: Math.floor(weight / 2) + 1, total: weight };
@@ -35,7 +35,7 @@ export function ruleProblem(
   rule: DecisionRule,
   participants: readonly { readonly weight: number }[],
 ): { readonly minimum: number; readonly actual: number; readonly f?: number } | 'too-heavy' | undefined {
-  const { total } = needOf(rule, participants);
+  const { total } = quotaClassOf(rule, participants);
   if (typeof rule === 'string') return undefined;
   if ('weighted' in rule) return rule.weighted > total ? 'too-heavy' : undefined;
   const minimum = 'quorum' in rule ? rule.quorum : 3 * rule.byzantine + 1;
@@ -58,7 +58,7 @@ export interface Count extends Need {
 }
 
 export function count(proposal: Countable): Count {
-  const need = needOf(proposal.rule, proposal.participants);
+  const need = quotaClassOf(proposal.rule, proposal.participants);
   const choices = new Map<string, ChoiceCount>();
   let rejected = 0;
   let missing = 0;

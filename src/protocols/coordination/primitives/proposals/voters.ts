@@ -141,7 +141,7 @@ export class Voters {
         // The proposal will have expired by then, because it was opened before it was read.
         withinMs: record.deadlineAt - record.openedAt,
         signal,
-        isPatient: true,
+        retryUnsent: true,
       });
     } catch (error) {
       const late = isQuorateError(error, 'NOT_PERMITTED') && error.data['reason'] === 'decided';

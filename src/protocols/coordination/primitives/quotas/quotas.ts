@@ -7,7 +7,7 @@
 
 import * as v from 'valibot';
 import { within } from '../../../../base/runtime/waiting.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
@@ -90,7 +90,7 @@ export class OrderedQuotas implements Quotas {
       CONFLICT: (data) =>
         `The limit '${limit}' is in use with ${data['rate']} per second and ${data['capacity']} at once, not ${rate} and ${capacity}. Use the same everywhere, or wait a minute after its last use.`,
     });
-    const [tokens, retryAfterMs] = understood(granted, value);
+    const [tokens, retryAfterMs] = parseReply(granted, value);
     return { granted: Math.min(want, tokens), retryAfterMs };
   }
 
@@ -101,7 +101,7 @@ export class OrderedQuotas implements Quotas {
     this.#reports.set(report.limit, answered);
     try {
       const value = accepted(await answered);
-      const [granted, spent, reserved, endsAt] = understood(totalState, value);
+      const [granted, spent, reserved, endsAt] = parseReply(totalState, value);
       return { granted, spent, reserved, endsAt };
     } finally {
       if (this.#reports.get(report.limit) === answered) this.#reports.delete(report.limit);
@@ -112,14 +112,14 @@ export class OrderedQuotas implements Quotas {
     const { client, clock, epoch } = this.#tools;
     this.#number += 1;
     const command = { kind: 'totals.report', ...report, epoch, number: this.#number };
-    const options = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    const options = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
     if (calendar === undefined) return client.repeat(command, options);
     // This node's clock may be wrong, or the period may end on the way. The refusal then tells the agreed time.
     let time = clock.wallNow();
     for (let tries = 1; ; tries++) {
       const answer = await client.repeat({ ...command, span: calendar(time) }, options);
       if (answer.ok || answer.data['reason'] !== 'other-period' || tries === maxPeriodTries) return answer;
-      time = understood(amount, answer.data['time']);
+      time = parseReply(amount, answer.data['time']);
     }
   }
 

@@ -70,7 +70,7 @@ export async function declareMachines(
   signal?: AbortSignal,
 ): Promise<void> {
   const machines = definitions.slice(0, maxMachines).map(({ name, version }) => [name, version]);
-  const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+  const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
   accepted(await client.repeat({ kind: 'machines.declare', machines }, persistence), {
     NOT_PERMITTED: () => 'Only validators declare state machines, and this node is not one.',
   });

@@ -10,7 +10,7 @@ import type { Activity, Facts, TraceContext, Work } from '../../../../base/repor
 import { ignorePromise, isThenable, neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, parseReply } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
 import { grantLost, isLossReason, isOver, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
@@ -171,7 +171,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
    */
   async prepare(signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
-    const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, isPatient: true };
+    const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true };
     try {
       if (this.#trial === undefined || (await this.#trial.begin(patiently.signal))) {
         const { input } = this.#record;
@@ -296,8 +296,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const isFull = await this.#checkFormat({ signal });
     const command = this.#command('ask', { question, ...(isFull && { position }) });
     const reply = this.#accepted(await client.submit(command, { signal }));
-    if (isFull) return understood(askReply, reply);
-    return reply === undefined ? { position } : { position: position + 1, answer: understood(bytes(), reply) };
+    if (isFull) return parseReply(askReply, reply);
+    return reply === undefined ? { position } : { position: position + 1, answer: parseReply(bytes(), reply) };
   }
 
   /** The validators may have been upgraded since the task was taken. */
@@ -381,7 +381,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   get #patiently(): RetryOptions {
-    return { withinMs: this.#parts.leaseMs, isPatient: true };
+    return { withinMs: this.#parts.leaseMs, retryUnsent: true };
   }
 
   /** A cancelled task counts in its group until its worker has stopped. */

@@ -1,5 +1,5 @@
 /** Lists that span the queues whose names start with a prefix. They reject like `Ordering.query`. */
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import { maxPageQuestions, openQuestions, queuesPage, taskPage, taskStates } from './commands.ts';
@@ -39,7 +39,7 @@ export async function listQuestions(
   options?: ReadOptions,
 ): Promise<TaskQuestion[]> {
   const query = { kind: 'tasks.questions', ...(await inFull(client, options)) };
-  const oldest = understood(openQuestions, accepted(await client.query(query, options)));
+  const oldest = parseReply(openQuestions, accepted(await client.query(query, options)));
   const wanted = oldest.filter(({ queue }) => queue.startsWith(prefix));
   const isComplete = oldest.length < maxPageQuestions || wanted.length === oldest.length;
   if (!isComplete) return questionsByQueue(client, prefix, options);

@@ -8,7 +8,7 @@ import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { understood } from '../../client/answers.ts';
+import { parseReply } from '../../client/answers.ts';
 import {
   checkNames,
   encodedWithin,
@@ -322,7 +322,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     for (const state of only === undefined ? endedStates : [only]) {
       // Stops after as many as there were at first, because workers may end tasks faster than they are deleted.
       for (let toGo = Number.POSITIVE_INFINITY; toGo > 0; ) {
-        const part = understood(deletedPart, await this.#submit({ kind: 'tasks.deleteEnded', state }, rest));
+        const part = parseReply(deletedPart, await this.#submit({ kind: 'tasks.deleteEnded', state }, rest));
         total += part.deleted;
         toGo = Math.min(toGo - part.deleted, part.left);
       }

@@ -4,7 +4,7 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { reviveThrown } from '../../../../base/thrown.ts';
-import { isReleased, understood } from '../../client/answers.ts';
+import { isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
@@ -85,13 +85,13 @@ export class TaskReader<Input, Result> {
       read: async (over) => {
         const query = { kind: 'tasks.page', queue: this.#queue, after, ...(await inFull(client, { signal: over })) };
         const answer = await client.query(query, { signal: over });
-        return understood(taskPage, accepted(answer));
+        return parseReply(taskPage, accepted(answer));
       },
       isNews: ({ tasks }) => tasks.length > 0,
       signal,
     });
     // A watch outlasts times without validators.
-    const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
     try {
       for await (const { tasks } of pages) {
         for (const record of tasks) {
@@ -114,7 +114,7 @@ export class TaskReader<Input, Result> {
     for (let released: number | undefined, within = options; ; within = { ...options, consistency: 'linearizable' }) {
       const query = { kind: 'tasks.get', queue: this.#queue, key, ...(await inFull(this.#client, within)) };
       const found = accepted(await this.#client.query(query, within));
-      const record = found === undefined ? undefined : understood(taskRecord, found);
+      const record = found === undefined ? undefined : parseReply(taskRecord, found);
       try {
         return await use(record);
       } catch (error) {

@@ -1,7 +1,7 @@
 /** Converts the validators' replies about tasks into public types and error messages. */
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../../../base/thrown.ts';
-import { decodeStored, type Sentences } from '../../client/answers.ts';
+import { decodeStored, type ErrorMessages } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { Cause, TaskRecord } from './commands.ts';
@@ -16,7 +16,7 @@ export async function inFull(client: CommandClient, options?: OrderingOptions): 
   return (await client.isUpgraded(options)) ? { full: true } : {};
 }
 
-export const sentences: Sentences = {
+export const sentences: ErrorMessages = {
   NOT_FOUND: ({ key }) =>
     `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
   ALREADY_EXISTS: ({ key, reason }) =>

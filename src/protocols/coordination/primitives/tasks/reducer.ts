@@ -1,12 +1,10 @@
 /** Task queues in rows. This file only routes commands and deadlines; `task.ts` describes the rows. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import type { Need, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
+import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
 import type { RowReader } from '../../machine/rows.ts';
 import { add } from './adding.ts';
 import { type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
-import { convert } from './convert.ts';
 import { deadlineIn } from './deadlines.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
 import { exchange } from './exchange.ts';
@@ -29,7 +27,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
   readonly commands = taskCommands;
   readonly queries = taskQueries;
 
-  needOf(command: TaskCommand): Need {
+  quotaClassOf(command: TaskCommand): QuotaClass {
     switch (command.kind) {
       case 'tasks.add':
         return 'new';
@@ -90,10 +88,6 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
     during(context, (store) => loseProcesses(store, node, epoch));
-  }
-
-  convert(snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext): void {
-    TaskStore.during(context, (store) => convert(store, snapshot, deadlines));
   }
 }
 

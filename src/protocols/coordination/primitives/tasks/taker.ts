@@ -3,7 +3,7 @@ import { isQuorateError } from '../../../../base/errors.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../../../crdt/registry/record.ts';
-import { decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, parseReply } from '../../client/answers.ts';
 import { isExpected } from '../../client/client.ts';
 import { type Lease, leaseFromNow } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
@@ -175,12 +175,12 @@ export class Taker<Input, Result> {
       return late;
     };
     try {
-      let taken = await client.retry((within) => this.#ask(id, wish, within), { signal, withinMs, isPatient: true });
+      let taken = await client.retry((within) => this.#ask(id, wish, within), { signal, withinMs, retryUnsent: true });
       if (taken === undefined && !wait) return undefined;
       taken ??= await client.until({
         topic: readyOf(queue),
         isReason: (payload) => {
-          const event = understood(readyEvent, payload);
+          const event = parseReply(readyEvent, payload);
           return event.id === id || (event.for !== undefined && agent !== undefined && this.#meets(agent, event.for));
         },
         everyMs: askAgainMs,
@@ -203,7 +203,7 @@ export class Taker<Input, Result> {
 
   /** Frees what the validators assigned to a take that was given up. They may run that take only after an outage. */
   async #leave(id: string, { withinMs, leaseMs }: Wish): Promise<void> {
-    const patiently = { withinMs: Math.max(withinMs, leaseMs), isPatient: true };
+    const patiently = { withinMs: Math.max(withinMs, leaseMs), retryUnsent: true };
     try {
       await this.#tools.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, patiently);
     } catch (error) {
@@ -243,7 +243,7 @@ export class Taker<Input, Result> {
     // The store is so full that it admits nobody to the wait list. The worker can still poll.
     if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#takeOne(worker, false, within);
     const record = accepted(answer, sentences);
-    return record === undefined ? [] : [understood(taskRecord, record)];
+    return record === undefined ? [] : [parseReply(taskRecord, record)];
   }
 
   async #exchange(worker: object, { reports, count }: Batch, within: OrderingOptions): Promise<TakenRecord[]> {
@@ -251,7 +251,7 @@ export class Taker<Input, Result> {
     const answer = await this.#tools.client.submit({ kind: 'tasks.exchange', ...worker, ended, count }, within);
     // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
     const [losses, tasks] =
-      !answer.ok && reports.length > 0 ? [[], []] : understood(exchangeReply, accepted(answer, sentences));
+      !answer.ok && reports.length > 0 ? [[], []] : parseReply(exchangeReply, accepted(answer, sentences));
     reports.forEach((report, at) => {
       const reason = losses[at];
       if (at >= losses.length) report.settle();

@@ -7,7 +7,7 @@ import { CoordinationMachine } from '../../../../../src/protocols/coordination/m
 import type { ProposalRecord } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import type { DecisionRule } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { count, judge, needOf } from '../../../../../src/protocols/coordination/primitives/proposals/tally.ts';
+import { count, judge, quotaClassOf } from '../../../../../src/protocols/coordination/primitives/proposals/tally.ts';
 import { node, openCommand, seat, Table } from './table.ts';
 
 interface Step {
@@ -127,7 +127,7 @@ function expectSound(record: ProposalRecord, time: number): void {
   const counted = count(record);
   const chosen = counted.choices.reduce((sum, choice) => sum + choice.count, 0);
   expect(chosen + counted.rejected + counted.missing).toBe(counted.total);
-  expect(needOf(asked, participants).needed).toBeLessThanOrEqual(counted.total);
+  expect(quotaClassOf(asked, participants).needed).toBeLessThanOrEqual(counted.total);
 }
 
 it('a vote for an agent that is counted came from its node', () => {
@@ -204,7 +204,7 @@ it('with byzantine: f, no f liars can have two values accepted, whatever the ord
       const honest = Array.from({ length: n - f }, flip);
       const accepted = [true, false].filter((value) => {
         const votes = honest.filter((mine) => mine === value).length + f;
-        return votes >= needOf({ byzantine: f }, Array(n).fill({ weight: 1 })).needed;
+        return votes >= quotaClassOf({ byzantine: f }, Array(n).fill({ weight: 1 })).needed;
       });
       expect(accepted.length).toBeLessThanOrEqual(1);
     }),

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { QuorateError } from '../../../../../src/base/errors.ts';
-import { TasksReducer as Format5Reducer } from '../../../../../src/node/files/format-5/tasks/reducer.ts';
+import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';

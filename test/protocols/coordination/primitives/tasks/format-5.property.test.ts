@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
-import * as released from '../../../../../src/node/files/format-5/tasks/commands.ts';
+import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
 import { seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
-import * as released from '../../../../../src/node/files/format-5/tasks/commands.ts';
+import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { runs } from '../../../../simulation/seeds.ts';
 import { day, encode, type Fields, nothing, Replica } from './replica.ts';

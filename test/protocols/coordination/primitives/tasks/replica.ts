@@ -1,10 +1,13 @@
 /** A machine that holds only tasks, driven by hand. */
+
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { TasksReducer as Format5Reducer } from '../../../../../src/node/files/format-5/tasks/reducer.ts';
+import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
+import { converters } from '../../../../../src/migrate/reducers.ts';
 import { maxAnswerBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/coordination/machine/machine.ts';
+import { newestFormat } from '../../../../../src/protocols/coordination/machine/snapshot.ts';
 import type { Usage } from '../../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
@@ -20,7 +23,7 @@ export type Told = readonly [Value] | readonly [code: string, data: Fields];
 
 class Machine extends CoordinationMachine {
   toRows(): void {
-    this.convert([new TasksReducer()]);
+    this.convert(newestFormat, [new TasksReducer()], converters);
   }
 }
 

@@ -1,7 +1,7 @@
 /** The commands that `work` sends, and the slots that it keeps to. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it, vi } from 'vitest';
-import { TasksReducer as Format5Reducer } from '../../../../../src/node/files/format-5/tasks/reducer.ts';
+import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
 import type { Sent } from '../../../../../src/protocols/coordination/client/client.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';

@@ -1,0 +1,111 @@
+/**
+ * A machine that follows the rules of format 1 until an ordered command ends that format.
+ *
+ * No validator can convert its state at its start. Its log does not say which of its last commands were decided, and
+ * those must have the effect that their clients were told of. But the agreement protocol orders every new command after
+ * all that may have been decided. So the command that ends format 1 comes after them, at one place for all validators.
+ */
+
+import { sameBytes } from '../../base/encoding/byte-fields.ts';
+import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodePayload } from '../../base/encoding/payload.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
+import { isOnRows, type MachineStorage, type Reducers } from '../../protocols/coordination/machine/machine.ts';
+import type { CommandContext } from '../../protocols/pbft/application.ts';
+import type { RowTree } from '../../storage/tree/row-tree.ts';
+import { UpgradingMachine } from '../machine.ts';
+import { inFormat } from '../reducers.ts';
+import { withOldRules } from './rules.ts';
+import { fromFormat1, toFormat1 } from './state.ts';
+
+/** A plain tick for every other machine. Release d54ad5b0 never sent a tick with this field. */
+export const endOfFormat1 = { kind: 'tick', format: 5 } as const;
+const endBytes = encodePayload(endOfFormat1, 64);
+
+const inFormat1 = (today: Reducers): Reducers =>
+  inFormat(5, today).map((reducer) => (isOnRows(reducer) ? reducer : withOldRules(reducer)));
+
+export class MigratingMachine extends UpgradingMachine {
+  readonly #freshReducers: () => Reducers;
+  #isOld = true;
+  #isMigrated = false;
+
+  constructor(freshReducers: () => Reducers, storage?: MachineStorage) {
+    super(freshReducers, storage, inFormat1(freshReducers()));
+    this.#freshReducers = freshReducers;
+  }
+
+  /** True once there is a snapshot in today's format. */
+  get isMigrated(): boolean {
+    return this.#isMigrated;
+  }
+
+  /** Format 1 gave clients no budget for a batch, so none of its commands may be postponed. */
+  override get work(): number {
+    return this.#isOld ? Number.NEGATIVE_INFINITY : super.work;
+  }
+
+  /** Commands of format 1 may still be waiting in a log. */
+  override isBlank(): boolean {
+    return !this.#isOld && super.isBlank();
+  }
+
+  override apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    if (this.#isOld && sameBytes(command, endBytes)) {
+      // By way of format 1, so that a validator that restored a snapshot of it gets the same bytes.
+      this.#load(false, encodeValue(fromFormat1(this.snapshot())));
+    }
+    return super.apply(command, context);
+  }
+
+  override snapshot(): Uint8Array {
+    if (this.#isOld) return toFormat1(super.snapshot());
+    this.#isMigrated = true;
+    return super.snapshot();
+  }
+
+  override restore(snapshot: Uint8Array): void {
+    const decoded = decodeValue(snapshot);
+    const isOld = decoded.ok && !Object.hasOwn(Object(decoded.value), 'format');
+    this.#load(isOld, isOld ? encodeValue(fromFormat1(snapshot)) : snapshot);
+    this.#isMigrated = !isOld;
+  }
+
+  protected override reducersFor(format: number): Reducers {
+    return this.#isOld ? inFormat1(this.#freshReducers()) : super.reducersFor(format);
+  }
+
+  protected override declaredFormat(): number {
+    return this.#isOld ? 0 : super.declaredFormat();
+  }
+
+  #load(isOld: boolean, snapshot: Uint8Array): void {
+    this.#isOld = isOld;
+    super.restore(snapshot);
+  }
+}
+
+export interface MachineParts {
+  readonly freshReducers: () => Reducers;
+  readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
+  readonly signal: AbortSignal;
+  readonly tree?: RowTree | undefined;
+}
+
+/** Returns the machine for this node's validator, and ends format 1 as soon as there is a quorum. */
+export function startMigration(parts: MachineParts): MigratingMachine {
+  const machine = new MigratingMachine(parts.freshReducers, { tree: parts.tree });
+  endFormat1(machine, parts).catch((error: unknown) => {
+    if (!isExpected(error)) parts.tools.onError(error, 'migrating the agreed state');
+  });
+  return machine;
+}
+
+/** Repeats the command up to the next checkpoint, so that the logs and later validators no longer meet format 1. */
+async function endFormat1(machine: MigratingMachine, { tools, signal }: MachineParts): Promise<void> {
+  for (let sent = 0; sent < coordinationParameters.checkpointInterval && !machine.isMigrated; sent++) {
+    await tools.client.repeat(endOfFormat1, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
+  }
+}

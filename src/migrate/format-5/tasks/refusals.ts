@@ -1,0 +1,13 @@
+/** The refusals of task queues, and their wording. */
+import { defineRefusals } from '../../../protocols/coordination/client/refusals.ts';
+
+export const { refused, tooMany } = defineRefusals({
+  limits: {
+    'questions-per-task': 'questions of one task',
+    'task-bytes': 'bytes of tasks, half of that for one node',
+  },
+  reasons: {
+    'too-far-ahead': 'notBefore is too far in the future',
+  },
+  handled: ['expired', 'withdrawn', 'unknown'],
+});

@@ -1,0 +1,33 @@
+/** Which reducers each earlier format has, and how their state becomes rows. */
+import { isOnRows, type Reducers } from '../protocols/coordination/machine/machine.ts';
+import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
+import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
+import { convertJournal } from './format-5/journal/convert.ts';
+import { JournalReducer } from './format-5/journal/reducer.ts';
+import { convertMaps, MapReducer } from './format-5/maps.ts';
+import { convertTasks } from './format-5/tasks/convert.ts';
+import { TasksReducer } from './format-5/tasks/reducer.ts';
+
+/** Returns the reducers that were in memory up to format 6, and are on rows since. */
+const inMemoryUpTo6 = (_today: Reducers): AnyReducer[] => [];
+
+const inMemoryUpTo5 = (): AnyReducer[] => [new JournalReducer(), new MapReducer(), new TasksReducer()];
+
+/** By the name of the reducer. */
+export const converters: Record<string, Converter> = {
+  journal: convertJournal,
+  map: convertMaps,
+  tasks: convertTasks,
+};
+
+/** Returns the reducers of a format, given fresh ones of today. */
+export function inFormat(format: number, today: Reducers): Reducers {
+  if (format >= 7) return today;
+  const in6 = replaced(today, inMemoryUpTo6(today));
+  return format === 6 ? in6 : replaced(in6, inMemoryUpTo5()).filter((reducer) => !isOnRows(reducer));
+}
+
+const replaced = (reducers: Reducers, former: readonly AnyReducer[]): Reducers => [
+  ...former,
+  ...reducers.filter(({ name }) => former.every((one) => one.name !== name)),
+];
