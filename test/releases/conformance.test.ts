@@ -38,6 +38,7 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
     ['workflows.ts', '/at most 32768 bytes.*Store large data elsewhere/', '/at most .* bytes/'],
     ['agents.ts', 'save(16_384)', 'save(70_000_000)'],
   ],
+  '40d65591': [],
 };
 
 /** Errors travel now, so another value takes their place among those that cannot. */

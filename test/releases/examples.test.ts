@@ -34,6 +34,7 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
     ['shared-rate-limit.ts', 'total >= seconds * 1_000 * 0.7', 'counts.every((list) => list.some(Boolean))'],
   ],
   bfe389bf: inBoth,
+  '40d65591': [],
 };
 
 describe.each(releases)('%s', (release) => {

@@ -6,7 +6,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf'] as const;
+export const releases = ['d54ad5b0', 'bfe389bf', '40d65591'] as const;
 export type Release = (typeof releases)[number];
 
 const root = join(import.meta.dirname, '../..');
@@ -21,7 +21,7 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<voi
  * Returns the folder of the package as `commit` built it: `package.json`, `dist`, and its dependencies in the versions
  * of its lock file. The first call installs them, which takes a minute or two. Later calls use a cache.
  */
-export async function releasedPackage(commit: Release | '40d65591'): Promise<string> {
+export async function releasedPackage(commit: Release): Promise<string> {
   const folder = join(cache, commit);
   if (existsSync(folder)) return folder;
   // Node.js runs no TypeScript below node_modules, so the build happens elsewhere.
