@@ -140,9 +140,10 @@ export class CoordinationMachine implements Application {
   /** Returns a final result as bytes to sign, or undefined if it is unknown or may still change. */
   settled(query: Uint8Array): Uint8Array | undefined {
     const parsed = parse(query);
-    const reducer = parsed && this.#memory.reducer(parsed.reducer);
+    const reducer = parsed && this.#reducer(parsed);
     const checked = parsed && reducer && valid(reducer.queries, parsed);
-    const value = checked && reducer?.settled?.(checked);
+    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return undefined;
+    const value = isOnRows(reducer) ? reducer.settled?.(checked, this.#rows.store.reader) : reducer.settled?.(checked);
     return value === undefined ? undefined : encodeValue(value);
   }
 

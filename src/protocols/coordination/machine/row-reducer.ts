@@ -61,6 +61,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   quotaClassOf(command: Command): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: RowReader): Answer;
+  /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
+  settled?(query: Query, rows: RowReader): Value | undefined;
   /**
    * Each batch handles a limited number of deadlines, so this may come late. A `spare` one may come early: then
    * `deadline.at` is after `context.time`. What must stay then needs another kind of deadline, or none.
