@@ -3,11 +3,11 @@ import { constants } from 'node:fs';
 import { access, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { codeOf } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
-
 import { sqliteResultOf } from '../base/runtimes.ts';
 import { type FileLock, lockFile } from './file-lock.ts';
-import { codeOf, createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
+import { createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
 
 export const lockName = 'node.lock';
 /** Names the process that holds the lock. This is a separate file because only the owner can read the locked one. */

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { codeOf, ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
 
@@ -63,14 +64,7 @@ export async function overwrite(file: string, content: string): Promise<void> {
 }
 
 /** Resolves with undefined when the file or folder isn't there. */
-export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
-  try {
-    return await reading;
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
-}
+export const ifThere = <T>(reading: Promise<T>): Promise<T | undefined> => reading.catch(ignoring('ENOENT'));
 
 /** Returns whether `name` is the name of a temporary file created by this module. */
 export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/.test(name);
@@ -100,11 +94,6 @@ export async function syncDirectory(path: string): Promise<void> {
   } finally {
     await handle.close();
   }
-}
-
-export function codeOf(error: unknown): string | undefined {
-  const { code } = (error ?? {}) as { readonly code?: unknown };
-  return typeof code === 'string' ? code : undefined;
 }
 
 const fullCodes: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT']);

@@ -92,6 +92,13 @@ export function pause(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSig
   });
 }
 
+/** Resolves after `ms`, or as soon as `signal` aborts. */
+export function delay(clock: Pick<Clock, 'after'>, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return pause(clock, ms, signal).catch((error: unknown) => {
+    if (!signal?.aborted) throw error;
+  });
+}
+
 export const realRng: Rng = {
   float: () => Math.random(),
   below: (bound) => Math.floor(Math.random() * bound),

@@ -6,9 +6,10 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { codeOf } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
-import { codeOf, unusable } from '../../storage/whole-file.ts';
+import { unusable } from '../../storage/whole-file.ts';
 import { groupMemory } from '../files/validator-files.ts';
 
 export const joinedIn = (home: string): string => join(home, 'joined');

@@ -6,12 +6,12 @@
  * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
 
+import { codeOf } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
-import { codeOf } from '../../../storage/whole-file.ts';
 import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeStable } from '../../pbft/encoding.ts';

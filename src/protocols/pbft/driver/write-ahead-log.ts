@@ -17,9 +17,9 @@
  * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
 import { join } from 'node:path';
+import { codeOf } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
-import { codeOf } from '../../../storage/whole-file.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
 import { DiskPace, maxBlockingBytes } from './disk-pace.ts';

@@ -1,0 +1,59 @@
+/**
+ * The short forms of a catch that names what it expects. The linter refuses a handler that drops its error.
+ *
+ * - A promise: `await stat(file).catch(ignoring('ENOENT'))`. Anything else is rethrown, so work that nobody awaits needs
+ *   a further handler that reports.
+ * - A call: `attempt(() => JSON.parse(text), SyntaxError)`.
+ * - A promise whose rejection somebody else receives: `whenSettled(promise)`.
+ * - A pause that a signal may cut short: `delay` in `runtime/clock.ts`.
+ *
+ * Rarely, any error is expected: a library reads hostile input, or clean-up follows a failure that is being reported.
+ * Then say why in a `biome-ignore` comment for `lint/plugin/no-swallowed-errors`, above the `try` or the handler.
+ */
+import type { ErrorCode } from './errors.ts';
+
+/** A code of Quorate or of Node.js, a class of errors, or a test. */
+export type Expected = ErrorCode | `E${string}` | (new (...args: never[]) => Error) | ((error: unknown) => boolean);
+
+export function codeOf(error: unknown): string | undefined {
+  const { code } = (error ?? {}) as { readonly code?: unknown };
+  return typeof code === 'string' ? code : undefined;
+}
+
+/** Reports whether the operating system refused a call on a file, a socket or a process, for whatever reason. */
+export const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
+
+/** Reports whether the error is one of those expected. */
+export function isOneOf(error: unknown, ...expected: readonly Expected[]): boolean {
+  return expected.some((one) => {
+    if (typeof one === 'string') return codeOf(error) === one;
+    return one.prototype instanceof Error ? error instanceof one : (one as (error: unknown) => boolean)(error);
+  });
+}
+
+/** Returns a handler that turns an expected error into undefined, and rethrows any other. */
+export function ignoring(...expected: readonly [Expected, ...Expected[]]): (error: unknown) => undefined {
+  return (error) => {
+    if (!isOneOf(error, ...expected)) throw error;
+  };
+}
+
+/** Returns the result of `run`, or undefined if it throws an expected error. */
+export function attempt<T>(run: () => T, ...expected: readonly [Expected, ...Expected[]]): T | undefined {
+  try {
+    return run();
+  } catch (error) {
+    return ignoring(...expected)(error);
+  }
+}
+
+/**
+ * Resolves when the promise has settled either way, and keeps its rejection from counting as unhandled. It is only for
+ * a promise whose rejection somebody else receives, such as the last job of a queue, which its caller awaits.
+ */
+export function whenSettled(promise: Promise<unknown> | undefined): Promise<void> {
+  // biome-ignore lint/plugin/no-swallowed-errors: somebody else receives the rejection.
+  return Promise.resolve(promise).then(nothing, nothing);
+}
+
+const nothing = (): void => {};
