@@ -20,6 +20,7 @@ import { basename, delimiter, isAbsolute, join, relative, resolve } from 'node:p
 import { gzipSync } from 'node:zlib';
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
+import { currentCommit } from '../src/base/commit.ts';
 import { oldestNode } from '../src/base/version.ts';
 import { billOfMaterials } from './supply-chain.ts';
 
@@ -41,6 +42,16 @@ export const packagesByName: Plugin = {
 
 const source = join(root, 'src');
 const forBrowsers = join(source, 'browser');
+
+/** Puts the commit into the build, which may then run anywhere. */
+const fixedCommit: Plugin = {
+  name: 'fixed-commit',
+  setup({ onLoad }) {
+    onLoad({ filter: /src[\\/]base[\\/]commit\.ts$/ }, () => ({
+      contents: `export const currentCommit = () => ${JSON.stringify(currentCommit())};`,
+    }));
+  },
+};
 
 /** Replaces files of src with those at the same path in src/browser, and `node:os` with src/browser/builtins/os.ts. */
 const filesForBrowsers: Plugin = {
@@ -120,7 +131,7 @@ export async function buildForBrowsers(
     outdir: folder,
     minify: true,
     legalComments: 'none', // The licences are in a file of their own.
-    plugins: [filesForBrowsers, withoutUnused],
+    plugins: [fixedCommit, filesForBrowsers, withoutUnused],
     metafile: true,
   });
   writeFileSync(join(folder, 'LICENSES.txt'), licences(metafile));
@@ -130,7 +141,7 @@ export async function buildForBrowsers(
 
 /** Writes what the `browser` condition gives to the bundler of an application, which adds one copy of each package. */
 export async function buildForBundlers(folder: string): Promise<void> {
-  const plugins = [filesForBrowsers, packagesByName];
+  const plugins = [fixedCommit, filesForBrowsers, packagesByName];
   await build({ ...browserOptions, entryPoints: entriesFor('browser'), outdir: folder, plugins });
 }
 
@@ -166,7 +177,7 @@ async function buildPrograms(folder: string): Promise<void> {
     target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    plugins: [packagesByName],
+    plugins: [fixedCommit, packagesByName],
     metafile: true,
     logLevel: 'warning',
   });

@@ -23,7 +23,8 @@ import { delimiter, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
-import { oldestNode } from '../src/base/version.ts';
+import { currentCommit } from '../src/base/commit.ts';
+import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -41,6 +42,11 @@ function step(what: string, act: () => void): void {
     console.error(`  ✗ ${what}\n${printed}\n${error instanceof Error ? error.message : error}`);
     process.exit(1);
   }
+}
+
+function expectVersion(printed: string, commit: string | undefined): void {
+  const expected = describeVersion({ version: manifest.version, commit, formats });
+  if (printed.trim() !== expected) throw new Error(`quorate --version says ${printed.trim()}, not ${expected}`);
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'));
@@ -88,8 +94,7 @@ step('installs in an application without a conflict, and its command answers', (
     ['install', '--strict-peer-deps', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'],
     folder,
   );
-  const version = run('npx', [...quorate, '--version'], folder).trim();
-  if (version !== manifest.version) throw new Error(`quorate --version says ${version}, not ${manifest.version}`);
+  expectVersion(run('npx', [...quorate, '--version'], folder), currentCommit());
 });
 
 const installed = join(folder, 'node_modules', 'quorate');
@@ -410,8 +415,10 @@ function expectAsPacked(fromGit: string, command: string): void {
   const found = new Set(filesOf(fromGit));
   const missing = filesOf(installed).filter((file) => !found.has(file));
   if (missing.length > 0) throw new Error(`${missing.length} files of the tarball are missing, such as ${missing[0]}`);
-  const version = run(command, ['--version'], folder).trim();
-  if (version !== manifest.version) throw new Error(`quorate --version says ${version}, not ${manifest.version}`);
+  expectVersion(
+    run(command, ['--version'], folder),
+    run('git', ['--git-dir', repository, 'rev-parse', 'HEAD']).slice(0, 8),
+  );
 }
 
 step('installs from git with the files of the tarball, and import, command and the programs of README.md work', () => {

@@ -1,7 +1,28 @@
-/** Copies of values from package.json. In a bundle, that file is missing or belongs to the application. */
+/** What this release is. Some values are copies from package.json, which a bundle lacks or has from the application. */
 
 /** Version of this package. */
-export const version = '0.1.0';
+export const version = '0.2.0';
+
+/** The newest versions that a release knows of the wire protocol and of the agreed state. For display only. */
+export interface Formats {
+  readonly wire: number;
+  readonly state: number;
+}
+
+export const formats: Formats = { wire: 2, state: 7 };
+
+export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
+
+/** Returns such as `0.2.0 (commit 1a2b3c4d, wire 2, state 7)`. Scripts read the first word. */
+export function describeVersion(release: {
+  readonly version: string;
+  readonly commit?: string | undefined;
+  readonly formats?: Formats;
+}): string {
+  const { version, commit, formats } = release;
+  const details = [commit && `commit ${commit}`, formats && describeFormats(formats)].filter(Boolean);
+  return details.length === 0 ? version : `${version} (${details.join(', ')})`;
+}
 
 /** The oldest Node.js with all required features: SQLite without a flag, and `require` of ES modules. */
 export const oldestNode = '22.13.0';

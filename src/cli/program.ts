@@ -1,7 +1,8 @@
 /** Assembles all commands into one program, and runs it. */
 
 import { Command, CommanderError } from 'commander';
-import { version } from '../base/version.ts';
+import { currentCommit } from '../base/commit.ts';
+import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
 import { networkKeyVariable } from '../control/shell/network-key.ts';
@@ -121,7 +122,7 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
   const meant = otherWords.get(topic ?? first ?? '');
   const program = new Command('quorate')
     .description('Agents that find each other, share state and agree, with no server.')
-    .version(version)
+    .version(describeVersion({ version, commit: currentCommit(), formats }))
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for usage)`)
     .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.

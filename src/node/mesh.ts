@@ -8,6 +8,7 @@ import type { Outbox } from '../agents/outbox/outbox.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
+import { currentCommit } from '../base/commit.ts';
 import { QuorateError } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
@@ -213,6 +214,8 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
 export interface Environment {
   readonly clock: Clock;
   readonly rng: Rng;
+  /** Default: unknown, so that a simulation runs alike on every commit. */
+  commit?(): string | undefined;
   /** Default: none. */
   telemetry?(options: ResolvedOptions<unknown>): Promise<NodeTelemetry | undefined>;
   assemble<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>>;
@@ -272,6 +275,7 @@ class Node<Custom> implements Mesh<Custom> {
       suspects: new Suspects(this.#faultBoundary.clockOf('node')),
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
+      commit: this.#ground.commit?.(),
       clock: this.#faultBoundary.clockOf('node'),
       rng: this.#ground.rng,
       faultBoundary: this.#faultBoundary,
@@ -517,6 +521,7 @@ const thisMachine: Environment = {
   get rng() {
     return pooledRng();
   },
+  commit: currentCommit,
   telemetry: (options) => openTelemetry(options, version),
   async assemble(assembly) {
     const { mode, signal } = assembly.options;

@@ -144,6 +144,7 @@ export interface MeshParts<Custom> {
 export interface Assembly<Custom> {
   readonly options: ResolvedOptions<Custom>;
   readonly version: string;
+  readonly commit?: string | undefined;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly lifecycle: Lifecycle;

@@ -1,10 +1,13 @@
 /** Commands against a running node, in this process: what they print and the exit codes. */
+
 import { once } from 'node:events';
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as z from 'zod';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
+import { currentCommit } from '../../src/base/commit.ts';
+import { describeFormats, formats, version } from '../../src/base/version.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { type CallContext, createMesh, type Mesh } from '../../src/index.ts';
 import { type Ran as Printed, runUntil as printed } from './ran.ts';
@@ -68,8 +71,9 @@ describe('quorate members', () => {
   it('lists them', async () => {
     const { code, out } = await run('members');
     expect(code).toBe(exitCodes.ok);
-    expect(out).toMatch(/^NODE +STATE +FOR +ZONE +RTT +ADDRESSES$/m);
+    expect(out).toMatch(/^NODE +STATE +FOR +ZONE +RTT +VERSION +COMMIT +FORMATS +ADDRESSES$/m);
     expect(out).toMatch(/^bench-1 +alive /m);
+    expect(out.replaceAll(/ +/g, ' ')).toContain(`${version} ${currentCommit() ?? '–'} ${describeFormats(formats)}`);
     expect((await run('members', '--json')).lines).toMatchObject([
       { id: mesh.id, state: 'alive', zone: 'east', self: true },
     ]);
@@ -365,7 +369,7 @@ describe('quorate', () => {
       expect(code).toBe(exitCodes.ok);
       expect(out).toContain('Exit codes: 0 done');
     }
-    expect((await run('--version')).out).toMatch(/^\d+\.\d+\.\d+\n$/);
+    expect((await run('--version')).out).toMatch(/^\d+\.\d+\.\d+ \((commit [\w-]+, )?wire \d+, state \d+\)\n$/);
   });
 
   it('has help that fits a terminal of 80 columns and 60 lines', async () => {

@@ -3,11 +3,12 @@
  * (under "Versions"), and speaks the wire versions in `TEST_WIRE_VERSIONS`.
  */
 import { registerHooks } from 'node:module';
+import manifest from '../../package.json' with { type: 'json' };
 
 const wireVersions = process.env['TEST_WIRE_VERSIONS'] ?? '{ min: 1, max: 2 }';
 
 const changes: Readonly<Record<string, readonly (readonly [old: string, next: string])[]>> = {
-  'src/base/version.ts': [["version = '0.1.0'", "version = '9.0.0'"]],
+  'src/base/version.ts': [[`version = '${manifest.version}'`, "version = '9.0.0'"]],
   'src/p2p/admission/handshake.ts': [
     ['wireVersions = { min: 1, max: 1 }', `wireVersions = ${wireVersions}`],
     ['epoch, ...optional }]', "epoch, ...optional, later: ['new'] }]"],

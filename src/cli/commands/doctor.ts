@@ -1,8 +1,10 @@
 /** `quorate doctor`: checks a running node, or this machine if no node runs, and prints advice. */
 import { statSync } from 'node:fs';
+import { currentCommit } from '../../base/commit.ts';
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Finding, fail, ok } from '../../base/reporting/finding.ts';
 import { isOpenToOthers } from '../../base/system.ts';
+import { describeVersion, formats, version } from '../../base/version.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { checkDataDir, checkNodeVersion, dial } from '../../control/diagnosis/diagnosis.ts';
 import { option, text } from '../../control/field.ts';
@@ -54,7 +56,11 @@ async function collect(
   ];
   if (isQuorateError(node)) {
     const level = node.data['silent'] === undefined ? 'warn' : 'fail';
-    return [checkNodeVersion(process.versions.node), { check: 'running', level, found: node.message }, ...asked];
+    const own = ok(
+      'versions',
+      `this command is quorate ${describeVersion({ version, commit: currentCommit(), formats })}`,
+    );
+    return [checkNodeVersion(process.versions.node), own, { check: 'running', level, found: node.message }, ...asked];
   }
   const { client, note } = node;
   if (note !== undefined && !json) terminal.err(`${paint.dim(note)}\n`);

@@ -11,7 +11,7 @@ import { directOnes } from '../../base/identity/relayed-address.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { isOpenToOthers, type System, systemOf } from '../../base/system.ts';
-import { tooOld } from '../../base/version.ts';
+import { describeVersion, tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
 import { diagnoseAgreement } from './agreement.ts';
@@ -69,12 +69,15 @@ function checkVersions({ membership }: Mesh): Finding {
   const versions = [...new Set(live.map(({ version }) => version))].sort((a, b) => inOrder.compare(a, b));
   const newest = versions.at(-1);
   const old = live.filter(({ version }) => version !== newest);
-  if (old.length === 0) return ok(check, `all nodes run quorate ${newest}`);
-  const some = old.slice(0, 3).map(({ id, version }) => `${membership.nameOf(id)} (${version})`);
-  const more = old.length > some.length ? ` and ${old.length - some.length} more` : '';
-  const found = `${some.join(', ')}${more} run an older quorate than others (${newest})`;
+  const builds = [...new Set(live.filter(({ version }) => version === newest).map(describeVersion))].sort();
+  if (old.length === 0) return ok(check, `all nodes run quorate ${firstThree(builds)}`);
+  const names = old.map((member) => `${membership.nameOf(member.id)} with ${describeVersion(member)}`);
+  const found = `others run quorate ${firstThree(builds)}, and these an older one: ${firstThree(names)}`;
   return warn(check, found, 'Upgrade them. CHANGELOG.md lists the changes, and docs/upgrading.md describes the order.');
 }
+
+const firstThree = (all: readonly string[]): string =>
+  `${all.slice(0, 3).join(', ')}${all.length > 3 ? ` and ${all.length - 3} more` : ''}`;
 
 /** Compares versions numerically, so that 0.10.0 sorts after 0.9.0. */
 const inOrder = new Intl.Collator('en', { numeric: true });

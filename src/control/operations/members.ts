@@ -1,6 +1,7 @@
 /** The members of the mesh and their states; with `--why`, the members that accuse one of them. */
 import { QuorateError } from '../../base/errors.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
+import { describeFormats } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { findNodes } from '../client.ts';
 import { argument, option, text } from '../field.ts';
@@ -55,10 +56,13 @@ function describeMembers(all: readonly Member[], { self, nameOf }: Reader): stri
     ago(member.since, now),
     member.zone,
     member.id === self ? 'this node' : milliseconds(member.rttMs),
+    member.version,
+    member.commit ?? '–',
+    member.formats === undefined ? '–' : describeFormats(member.formats),
     member.addresses.map((address) => place(address, nameOf)).join(' ') || '–',
   ]);
   const alive = all.filter(({ state }) => state === 'alive').length;
-  const drawn = table(['NODE', 'STATE', 'FOR', 'ZONE', 'RTT', 'ADDRESSES'], rows);
+  const drawn = table(['NODE', 'STATE', 'FOR', 'ZONE', 'RTT', 'VERSION', 'COMMIT', 'FORMATS', 'ADDRESSES'], rows);
   return `${drawn}${paint.dim(`${all.length} known, ${alive} alive. Whole ids: --json. Accusations: --why <node>.`)}\n`;
 }
 

@@ -11,6 +11,7 @@ import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
 import { defaultNodeName } from '../../base/identity/node-name.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
+import { formats } from '../../base/version.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
@@ -431,7 +432,7 @@ const strangerMs = 500;
 const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap', 'not held']);
 
 function makeMembership<Custom>(
-  { options, version, clock, rng, events, fail, neighbours = [] }: Assembly<Custom>,
+  { options, version, commit, clock, rng, events, fail, neighbours = [] }: Assembly<Custom>,
   parts: {
     readonly store: FeedStore;
     readonly network: Network;
@@ -456,6 +457,8 @@ function makeMembership<Custom>(
       roles: options.replicate === 'zone' ? [...options.roles, zoneOnlyRole] : options.roles,
       capacity: options.capacity,
       version,
+      ...(commit !== undefined && { commit }),
+      formats,
       logger: options.logger,
       liars: options.membership.liars,
       removeAfterMs: options.membership.removeAfterMs,

@@ -2,6 +2,7 @@
 import { OwnStore } from '../../agents/states/own-store.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { defaultNodeName } from '../../base/identity/node-name.ts';
+import { formats } from '../../base/version.ts';
 import { LocalMembership } from '../../protocols/membership/local-membership.ts';
 import { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { LocalRegistry } from '../../protocols/registry/local-registry.ts';
@@ -22,6 +23,8 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     roles: options.roles,
     capacity: options.capacity,
     version: assembly.version,
+    ...(assembly.commit !== undefined && { commit: assembly.commit }),
+    formats,
     incarnation: 0,
     startedAt: clock.wallNow(),
   });

@@ -51,6 +51,8 @@ const selfSchema = v.object({
     v.maxEntries(entryLimits.capacityNames),
   ),
   version: v.pipe(v.string(), v.maxLength(entryLimits.versionLength)),
+  commit: v.exactOptional(label),
+  formats: v.exactOptional(v.object({ wire: count, state: count })),
   unready: v.exactOptional(
     v.pipe(v.array(v.pipe(v.string(), v.regex(/^[\w -]{1,32}$/))), v.maxLength(entryLimits.unreadyChecks)),
   ),

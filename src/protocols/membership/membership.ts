@@ -24,6 +24,10 @@ export interface MemberInfo {
   readonly capacity: Readonly<Record<string, number>>;
   /** The version of the quorate package that the node runs. */
   readonly version: string;
+  /** The commit of that package, with `-dirty` if its sources were changed. Absent if the node does not know it. */
+  readonly commit?: string;
+  /** The newest versions that the node knows of the wire protocol and of the agreed state, if it announces them. */
+  readonly formats?: { readonly wire: number; readonly state: number };
   /**
    * The failing checks of the node's `mesh.health()` that keep it from working: `disk`, `event loop` or `validator`. A
    * node publishes them only while its health is monitored, as with `quorate up`.

@@ -47,7 +47,7 @@ export interface MeshMembershipDependencies {
 export interface MeshMembershipOptions
   extends ProbeOptions,
     JoinOptions,
-    Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version'> {
+    Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version' | 'commit' | 'formats'> {
   /** Default 1. */
   readonly liars?: number;
   /** Default 30,000 ms. */
@@ -90,7 +90,18 @@ export class MeshMembership implements Membership {
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
-    const { name, zone, roles, capacity, version, logger, liars = 1, removeAfterMs = 30_000 } = options;
+    const {
+      name,
+      zone,
+      roles,
+      capacity,
+      version,
+      commit,
+      formats,
+      logger,
+      liars = 1,
+      removeAfterMs = 30_000,
+    } = options;
     this.self = network.self;
     this.#network = network;
     this.#clock = clock;
@@ -99,9 +110,10 @@ export class MeshMembership implements Membership {
     );
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
+    const release = { version, ...(commit && { commit }), ...(formats && { formats }) };
     this.#own = new OwnMember(
       // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
-      { addresses: [], name, zone, roles, capacity, version, incarnation: startedAt, startedAt },
+      { addresses: [], name, zone, roles, capacity, ...release, incarnation: startedAt, startedAt },
       { feeds, network, write },
     );
     this.#view = new MembershipView({ self: this.self, liars, removeAfterMs, rttMs: (id) => this.rttMs(id) });

@@ -157,7 +157,7 @@ describe('a node', () => {
     expect((await among(['0.9.0', '0.9.0']))('versions')).toMatchObject({ level: 'ok' });
     expect((await among(['0.9.0', '0.10.0', '0.10.0']))('versions')).toMatchObject({
       level: 'warn',
-      found: 'node-0 (0.9.0) run an older quorate than others (0.10.0)',
+      found: 'others run quorate 0.10.0, and these an older one: node-0 with 0.9.0',
     });
   });
 

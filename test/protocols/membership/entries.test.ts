@@ -43,7 +43,7 @@ describe('self', () => {
   test('what is announced arrives', () => {
     expect(parseSelf(me, travelled(selfValue(good, false)))).toEqual({ info: good, left: false });
     expect(parseSelf(me, travelled(selfValue(good, true)))?.left).toBe(true);
-    const unready = { ...good, unready: ['event loop'] };
+    const unready = { ...good, unready: ['event loop'], commit: '1a2b3c4d-dirty', formats: { wire: 2, state: 7 } };
     expect(parseSelf(me, travelled(selfValue(unready, false)))?.info).toEqual(unready);
   });
 

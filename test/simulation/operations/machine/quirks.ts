@@ -13,6 +13,9 @@ function served(chunk: Uint8Array | undefined): Uint8Array | undefined {
   return [Uint8Array.from(some).with(at, some[at]! ^ 1), some.subarray(0, at), undefined, chunk][world.rng.below(4)];
 }
 
+// A seed must run alike on every commit.
+substitute('src/base/commit.ts', { currentCommit: () => undefined });
+
 substitute('src/p2p/chunks/chunk-exchange.ts', {
   ...exchange,
   ChunkExchange: class extends exchange.ChunkExchange {
