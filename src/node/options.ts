@@ -127,7 +127,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
     readonly concurrency?: number;
     /** Maximum number of calls queued for one agent. Further calls are rejected. Default 1,024. */
     readonly mailboxSize?: number;
-    /** Maximum encoded size of a message or reply, in bytes. Default 64 MiB, and 4 MiB with a node of an earlier release. */
+    /** Maximum encoded size of a message or reply, in bytes. Default 64 MiB. */
     readonly maxMessageBytes?: number;
   } & Earlier['calls'];
   readonly membership?: {

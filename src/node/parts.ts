@@ -204,7 +204,6 @@ export function messagingLimits(calls: ResolvedOptions['calls']): Partial<Messag
     retryRatio: calls.retryBudget,
     concurrency: calls.concurrency,
     mailboxSize: calls.mailboxSize,
-    // A program that sets it has set it for its nodes of an earlier release too.
-    ...(maxMessageBytes !== undefined && { maxMessageBytes, earlierMessageBytes: maxMessageBytes }),
+    ...(maxMessageBytes !== undefined && { maxMessageBytes }),
   };
 }

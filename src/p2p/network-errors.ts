@@ -1,5 +1,5 @@
 /** The errors of a `Network`, shared by the real and the simulated implementation. */
-import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 
 export function stopped(): QuorateError {
@@ -65,15 +65,8 @@ export function channelEnded({ peer, protocol }: ChannelName, how: string, cause
   return new QuorateError('PEER_UNREACHABLE', message, { peer, protocol }, { cause });
 }
 
-const unspokenStart = 'it does not speak ';
-
 /** Returns the `why` of `unreachable` for a peer that does not know a protocol. */
-export const unspoken = (protocol: string): string => unspokenStart + protocol;
-
-/** Reports whether `open` failed because the peer does not know the protocol. */
-export function isUnspoken(error: unknown): boolean {
-  return isQuorateError(error, 'PEER_UNREACHABLE') && String(error.data['why']).startsWith(unspokenStart);
-}
+export const unsupported = (protocol: string): string => `it does not speak ${protocol}`;
 
 /** Returns `PAYLOAD_TOO_LARGE`. `length` is undefined for an inbound frame, of which only the start was read. */
 export function frameTooLong(length: number | undefined, maxFrameBytes: number): QuorateError {

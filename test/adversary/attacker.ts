@@ -96,7 +96,7 @@ export class Attacker {
 
   greeting(changes: Partial<Hello> = {}): Hello {
     const instance = crypto.getRandomValues(new Uint8Array(16));
-    const mine = { wireMin: 1, wireMax: 1, mesh: this.meshName, version: '0.0.0', instance, epoch: 1 };
+    const mine = { wireMin: 1, wireMax: 2, mesh: this.meshName, version: '0.0.0', instance, epoch: 1 };
     return { ...mine, ...changes };
   }
 
@@ -222,9 +222,9 @@ export class Attacker {
 /** What honest nodes may open towards a member. */
 const quorateProtocols = [
   '/quorate/sync/1',
-  '/quorate/call/1',
-  '/quorate/bulk/1',
-  '/quorate/stream/1',
+  '/quorate/call/2',
+  '/quorate/bulk/2',
+  '/quorate/stream/2',
   '/quorate/pbft/1',
   '/quorate/coordination/1',
   '/quorate/barrier/1',

@@ -11,9 +11,6 @@ import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrie
 import {
   bulkProtocol,
   callProtocol,
-  earlierBulkProtocol,
-  earlierCallProtocol,
-  earlierStreamProtocol,
   encodeOpen,
   encodeRequest,
   sharedProtocol,
@@ -86,11 +83,8 @@ const attacks: readonly Attack[] = [
     valid: encodeSync({ type: 'buckets', digests: new Uint8Array(512) }),
   },
   { protocol: callProtocol, maxFrame: 18_432, ...request },
-  { protocol: earlierCallProtocol, maxFrame: 18_432, ...request },
   { protocol: bulkProtocol, maxFrame: 67_110_912, ...request },
-  { protocol: earlierBulkProtocol, maxFrame: 4_196_352, ...request },
   { protocol: streamProtocol, maxFrame: 67_110_912, ...opening },
-  { protocol: earlierStreamProtocol, maxFrame: 4_196_352, ...opening },
   { protocol: sharedProtocol, maxFrame: 67_110_917, deep: inLane(opening.deep), valid: inLane(opening.valid) },
 ];
 

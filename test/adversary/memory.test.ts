@@ -34,31 +34,31 @@ async function streams(attacker: Attacker, protocol: string, count: number): Pro
 
 const attacks: Readonly<Record<string, Attack>> = {
   'frames over the limit and halves of frames': async (attacker) => {
-    for (const protocol of ['/quorate/sync/1', '/quorate/bulk/1', '/quorate/stream/1']) {
+    for (const protocol of ['/quorate/sync/1', '/quorate/bulk/2', '/quorate/stream/2']) {
       const [whole, half] = await streams(attacker, protocol, 2);
       whole?.frame(new Uint8Array(4_400_000));
       half?.raw(Buffer.concat([Uint8Array.of(0x80, 0x80, 0x80, 0x01), new Uint8Array(1_000_000)]));
     }
   },
   'calls that never end, with large messages': async (attacker) => {
-    const [stream] = await streams(attacker, '/quorate/bulk/1', 1);
+    const [stream] = await streams(attacker, '/quorate/bulk/2', 1);
     for (let id = 0; id < 60; id++) {
       stream?.frame(encodeRequest(1, id, 'never', plain, 2 ** 30, new Uint8Array(500_000), 1_000_000));
     }
   },
   'calls whose large answers are not read': async (attacker) => {
-    const [stream] = await streams(attacker, '/quorate/bulk/1', 1);
+    const [stream] = await streams(attacker, '/quorate/bulk/2', 1);
     stream?.stall();
     for (let id = 0; id < 100; id++) stream?.frame(encodeRequest(1, id, 'large', plain, 60_000, 1, 1_000));
   },
   'streams opened to the limit and not read': async (attacker) => {
-    for (const stream of await streams(attacker, '/quorate/stream/1', 70)) {
+    for (const stream of await streams(attacker, '/quorate/stream/2', 70)) {
       stream.stall();
       stream.frame(encodeOpen('fountain', plain, Number.POSITIVE_INFINITY, 0x7fff_ffff, 1, 1_000));
     }
   },
   'answers to calls that were never made': async (attacker) => {
-    const [stream] = await streams(attacker, '/quorate/bulk/1', 1);
+    const [stream] = await streams(attacker, '/quorate/bulk/2', 1);
     for (let id = 0; id < 500; id++) stream?.frame(encodeReply(id * 7919, undefined, 'x'.repeat(5_000), 10_000));
   },
   'acks and words for others that nobody asked for': async (attacker, rng) => {
@@ -77,7 +77,7 @@ const attacks: Readonly<Record<string, Attack>> = {
   },
   'sockets that begin and stay': async () => {
     const sockets = Array.from({ length: 100 }, () => connect(victim.port, '127.0.0.1').on('error', () => undefined));
-    for (const socket of sockets) socket.write('\x13/multistream/1.0');
+    for (const socket of sockets) socket.write('\x13/multistream/2.0');
     // Some of them are refused.
     await Promise.allSettled(sockets.map((socket) => (socket.connecting ? once(socket, 'connect') : undefined)));
     for (const socket of sockets) socket.destroy();
@@ -103,7 +103,7 @@ async function strike(attack: Attack, rng: Rng): Promise<void> {
     await letIn(attacker);
     await attack(attacker, rng);
     // It has read all of it, or cut it off, when it answers on a stream that was opened later.
-    const last = await attacker.open(victim.id, '/quorate/call/1').catch(() => undefined);
+    const last = await attacker.open(victim.id, '/quorate/call/2').catch(() => undefined);
     last?.frame(encodeRequest(1, 1, 'echo', plain, 60_000, 'still there?', 1_000));
     await pollUntil(() => last === undefined || last.frames.length > 0 || last.over);
   } finally {

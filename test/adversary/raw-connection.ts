@@ -71,7 +71,7 @@ export class RawConnection {
   async admit(mesh: string): Promise<void> {
     const stream = this.stream(helloProtocol);
     const instance = crypto.getRandomValues(new Uint8Array(16));
-    const hello = { wireMin: 1, wireMax: 1, mesh, version: '0.0.0', instance, epoch: 1 };
+    const hello = { wireMin: 1, wireMax: 2, mesh, version: '0.0.0', instance, epoch: 1 };
     for (const frame of [{ type: 'hello', hello }, { type: 'accept' }] satisfies HelloFrame[]) {
       await this.send(stream, framed(encodeHelloFrame(frame)));
     }

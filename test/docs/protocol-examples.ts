@@ -166,7 +166,7 @@ function headsExample(): string {
 
 function helloExample(): string {
   const instance = Uint8Array.from({ length: 16 }, (_, index) => index);
-  const hello = { wireMin: 1, wireMax: 1, mesh: 'default', version: '0.1.0', instance, epoch: 7 };
+  const hello = { wireMin: 1, wireMax: 2, mesh: 'default', version: '0.1.0', instance, epoch: 7 };
   const frame = encodeHelloFrame({ type: 'hello', hello });
   const framed = new Uint8Array(1 + frame.length);
   writeHeader(framed, 0, frame.length);
@@ -178,7 +178,7 @@ function helloExample(): string {
     [13, '"mesh": "default"'],
     [7, '"epoch": 7'],
     [14, '"version": "0.1.0"'],
-    [9, '"wireMax": 1'],
+    [9, '"wireMax": 2'],
     [9, '"wireMin": 1'],
     [26, '"instance": 16 bytes'],
   ]);

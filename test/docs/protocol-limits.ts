@@ -213,7 +213,6 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
   ],
   'docs/protocol/calls.md': [
     ['message, reply or stream item (`calls.maxMessageBytes`)', 'maxMessageBytes', 'MessagingLimits'],
-    ['the same in version 1, unless that option is set', 'earlierMessageBytes', 'MessagingLimits'],
     ['header of a frame', 'maxHeaderBytes', 'MessagingLimits'],
     ['frame on the call stream', 'bulkThresholdBytes'],
     ['agent id', 'maxAgentIdBytes'],
@@ -233,7 +232,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
   ],
   'docs/protocol/streams.md': [
     ['streams of one peer', 'maxInboundStreamsPerPeer'],
-    ['of those, on network streams of their own, per version', 'maxStreamChannels'],
+    ['of those, on network streams of their own', 'maxStreamChannels'],
     ['streams to all peers', 'maxOutgoingStreams'],
     ['frames that wait to be sent on lanes', 'maxWaitingBytes', 'SharedChannelHooks'],
     ['stream window', 'streamWindowBytes'],

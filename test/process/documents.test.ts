@@ -3,14 +3,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Mesh, SharedDocument } from '../../src/index.ts';
-import { addressOf, beside, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
+import { beside, directory, meet, node } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { execArgv } from '../programs.ts';
 import { freeAddress } from '../releases/hosts.ts';
-import { releasedPackage } from '../releases/releases.ts';
 
 const textOf = (doc: SharedDocument) => doc.getText('body').toString();
 
@@ -66,16 +64,4 @@ test('two nodes that listen but cannot dial each other share through a member th
   const middle = await node();
   const cutOff = async () => beside([middle], { announce: [await freeAddress()] });
   await exchange(await cutOff(), await cutOff(), 'Ship');
-});
-
-test('a released node passes on the entries of holders, and counts nothing against them', async () => {
-  const entry = pathToFileURL(join(await releasedPackage('bfe389bf'), 'dist/index.js')).href;
-  const released: Mesh = await (await import(entry)).createMesh({ mode: 'cluster', logger: quiet, discover: false });
-  onTestFinished(() => released.stop());
-  const one = await beside([released]);
-  await one.documents.open('early');
-  await exchange(one, await node({ bootstrap: [addressOf(released)] }), 'Ship');
-  const feed = () => released.status().feeds.find(({ author, store }) => author === one.id && store === 'counters');
-  await pollUntil(() => feed() !== undefined);
-  expect(Object.entries(released.status().refused).filter(([, count]) => count > 0)).toEqual([]);
 });

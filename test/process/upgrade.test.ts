@@ -91,7 +91,7 @@ test('a version that speaks no wire version of the mesh is refused, and is told 
   const port = await freePort();
   const old = up(['--ephemeral', '--listen', String(port)]);
   await old.json({ event: 'ready' });
-  const env = { ...later, TEST_WIRE_VERSIONS: '{ min: 2, max: 2 }' };
+  const env = { ...later, TEST_WIRE_VERSIONS: '{ min: 3, max: 3 }' };
   const { code, err } = await up(['--ephemeral', '--bootstrap', String(port)], env).ended;
   expect(code).toBe(1);
   expect(JSON.parse(err).error).toMatchObject({

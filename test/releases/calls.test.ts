@@ -1,65 +1,90 @@
-/** A node of the released commit has lower limits. Exceeding them fails that call alone, and says why. */
+/** Calls, streams, errors and users' values between a node of release 40d65591 and one of today. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { createMesh, MeshOptions } from '../../src/index.ts';
-import { beside, quiet } from '../mesh/mesh-nodes.ts';
+import * as today from '../../src/index.ts';
+import { addressOf, meet, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { Answer } from '../values.ts';
 import { releasedPackage } from './releases.ts';
 
-let createReleased: typeof createMesh;
+const versions = { present: today, released: today };
+type Version = keyof typeof versions;
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('bfe389bf'), 'dist/index.js'));
-  createReleased = (await import(/* @vite-ignore */ entry.href)).createMesh;
+  const entry = pathToFileURL(join(await releasedPackage('40d65591'), 'dist/index.js'));
+  versions.released = await import(/* @vite-ignore */ entry.href);
 }, 900_000);
 
-async function mixed(options: MeshOptions = {}) {
-  const old = await createReleased({ mode: 'cluster', logger: quiet, ...options });
-  onTestFinished(() => old.stop());
-  const present = await beside([old], options);
-  const gate = Promise.withResolvers<string>();
-  const handler = {
-    size: (text: string) => text.length,
-    make: ([length]: [number]) => 'x'.repeat(length),
-    wait: () => gate.promise,
-  };
-  await old.registry.register('old', handler);
-  await present.registry.register('present', handler);
-  await pollUntil(() => old.registry.count() === 2 && present.registry.count() === 2);
-  return { old, present, letGo: () => gate.resolve('done') };
+async function start(version: Version, options: today.MeshOptions) {
+  const mesh = await versions[version].createMesh({ mode: 'cluster', logger: quiet, discover: false, ...options });
+  onTestFinished(() => mesh.stop());
+  return mesh;
 }
 
-const large = 'x'.repeat(5_000_000);
-const bulky = 'x'.repeat(100_000);
-const message = expect.stringContaining('earlier release');
+/** Starts a node of that version, and one of the other that joins it. */
+async function mixed(version: Version, options: today.MeshOptions = {}) {
+  const host = await start(version, options);
+  const caller = await start(version === 'present' ? 'released' : 'present', { bootstrap: [addressOf(host)] });
+  await meet(host, caller);
+  return { host, caller };
+}
 
-it('too large a message, reply or item fails alone', async () => {
-  const { old, present, letGo } = await mixed();
-  const waiting = [present.call('old', bulky, { method: 'wait' }), old.call('present', bulky, { method: 'wait' })];
-  const tooLarge = { code: 'PAYLOAD_TOO_LARGE', message };
-  await expect(present.call('old', large, { method: 'size' })).rejects.toMatchObject(tooLarge);
-  await expect(Array.fromAsync(present.stream('old', large, { method: 'size' }))).rejects.toMatchObject(tooLarge);
-  const failed = { code: 'HANDLER_FAILED', message, data: { code: 'PAYLOAD_TOO_LARGE' } };
-  const make = { method: 'make' };
-  await expect(old.call('present', [large.length], make)).rejects.toMatchObject(failed);
-  await expect(old.call('present', [large.length, bulky], make)).rejects.toMatchObject(failed);
-  await expect(Array.fromAsync(old.stream('present', [large.length], make))).rejects.toMatchObject(failed);
-  expect(await old.call('present', [bulky.length], make)).toBe(bulky);
-  letGo();
-  expect(await Promise.all(waiting)).toEqual(['done', 'done']);
+const each = it.each<Version>(['present', 'released']);
+
+each('large messages, extended values and streams in lanes reach the %s node, and return', async (version) => {
+  const { host, caller } = await mixed(version);
+  const allOpen = Promise.withResolvers<void>();
+  let open = 0;
+  await host.registry.register('echo', (message: unknown) => message);
+  const wait = async (): Promise<string> => {
+    if (++open === 40) allOpen.resolve();
+    return allOpen.promise.then(() => 'done');
+  };
+  await host.registry.register('waits', wait);
+  await pollUntil(() => caller.registry.count() === 2);
+
+  const values = ['x'.repeat(5_000_000), 'cut \ud83d', [new Error('e')], JSON.parse('{"__proto__": 1}')];
+  for (const value of values) {
+    expect(await caller.call('echo', value)).toEqual(value);
+    expect(await Array.fromAsync(caller.stream('echo', value))).toEqual([value]);
+  }
+  expect((await caller.call<Answer>('echo', new Answer('there and back'))).text).toBe('there and back');
+  const streams = Array.from({ length: 40 }, () => Array.fromAsync(caller.stream('waits', null)));
+  expect((await Promise.all(streams)).flat()).toEqual(Array(40).fill('done'));
 });
 
-it('a limit that the program has raised holds for both versions', async () => {
-  const { old, present } = await mixed({ calls: { maxMessageBytes: 8_000_000 } });
-  expect(await present.call('old', large, { method: 'size' })).toBe(large.length);
-  expect(await old.call('present', large, { method: 'size' })).toBe(large.length);
+each('the errors of the %s node are understood', async (version) => {
+  const { host, caller } = await mixed(version);
+  const fields = { code: 'E_FETCH', body: 'b'.repeat(100_000) };
+  const fail = () => Promise.reject(Object.assign(new TypeError('fetch failed', { cause: new Error('why') }), fields));
+  await host.registry.register('fails', fail);
+  await host.registry.register('inner', () =>
+    Promise.reject(new versions[version].QuorateError('RATE_LIMITED', 'spent', { retryAfterMs: 70 })),
+  );
+  await host.registry.register('outer', () => host.call('inner', 0));
+  await pollUntil(() => caller.registry.count() === 3);
+
+  const data = { name: 'TypeError', message: 'fetch failed', code: 'E_FETCH' };
+  const failed = { code: 'HANDLER_FAILED', data, cause: { ...data, cause: { message: 'why' } } };
+  await expect(caller.call('fails', 0)).rejects.toMatchObject(failed);
+  await expect(Array.fromAsync(caller.stream('fails', 0))).rejects.toMatchObject(failed);
+  const limited = { code: 'RATE_LIMITED', data: { retryAfterMs: 70 } };
+  await expect(caller.call('outer', 0)).rejects.toMatchObject({ cause: { code: 'HANDLER_FAILED', cause: limited } });
 });
 
-it('the release gets 64 streams, and the next is refused', async () => {
-  const { present, letGo } = await mixed();
-  const streams = Array.from({ length: 65 }, () => Array.fromAsync(present.stream('old', null, { method: 'wait' })));
-  await expect(Promise.race(streams)).rejects.toMatchObject({ message, data: { reason: 'stream-limit' } });
-  letGo();
-  expect((await Promise.allSettled(streams)).filter(({ status }) => status === 'fulfilled')).toHaveLength(64);
-});
+each(
+  'both recognise an input in another order, with the %s validator',
+  async (version) => {
+    const { host, caller } = await mixed(version, { coordination: { validators: ['self'], durable: false } });
+    for (const [id, meshes] of Object.entries({ a: [host, caller], b: [caller, host] })) {
+      for (const [at, mesh] of meshes.entries()) {
+        const input = at === 0 ? { z: 1, y: 2, x: 3 } : { y: 2, z: 1, x: 3 };
+        await mesh.coordination.tasks('q').add({ key: id, input });
+        await mesh.workflows.start('w', input, { id });
+      }
+      await expect(caller.workflows.start('w', { z: 0 }, { id })).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
+    }
+  },
+  120_000,
+);

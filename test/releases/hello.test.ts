@@ -1,50 +1,76 @@
-/** The released commit sends its hello at once, and knows neither the frame `proof` nor other transports. */
+/** All releases announce wire version 1. Today's node admits 40d65591, and refuses the older ones. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { checkRefusals } from '../../src/control/diagnosis/refusals.ts';
 import type { createMesh, Mesh, MeshOptions } from '../../src/index.ts';
-import { addressOf, beside, eventsOf, node, quiet } from '../mesh/mesh-nodes.ts';
+import { addressOf, eventsOf, node, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { loopback, networkKey, otherKey, overQuic } from '../p2p/libp2p/stock-peers.ts';
-import { releasedPackage } from './releases.ts';
+import { type Release, releasedPackage, releases } from './releases.ts';
 
-let createReleased: typeof createMesh;
+type Start = (options: MeshOptions) => Promise<Mesh>;
+const creators = new Map<Release, typeof createMesh>();
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('bfe389bf'), 'dist/index.js'));
-  createReleased = (await import(/* @vite-ignore */ entry.href)).createMesh;
+  for (const release of releases) {
+    const entry = pathToFileURL(join(await releasedPackage(release), 'dist/index.js'));
+    creators.set(release, (await import(/* @vite-ignore */ entry.href)).createMesh);
+  }
 }, 900_000);
 
-async function released(options: MeshOptions): Promise<Mesh> {
-  const mesh = await createReleased({ mode: 'cluster', logger: quiet, ...options });
-  onTestFinished(() => mesh.stop());
-  return mesh;
+function nodeOf(release: Release): Start {
+  return async (options) => {
+    const mesh = await (creators.get(release) as typeof createMesh)({ mode: 'cluster', logger: quiet, ...options });
+    onTestFinished(() => mesh.stop());
+    return mesh;
+  };
 }
 
-it.each([
-  ['the release dials', node, released],
-  ['the release is dialled', released, node],
-])('over WebSockets with a key, when %s', async (_, listener, dialler) => {
-  const first = await listener({ networkKey, listen: [loopback.WebSocket] });
-  await first.registry.register('first', () => 'here');
-  const refused = eventsOf(first, 'refused');
-  const bootstrap = [addressOf(first)];
-  expect(await (await dialler({ bootstrap, networkKey, listen: [] })).call('first', null)).toBe('here');
-  expect(refused).toEqual([]);
-  await expect(dialler({ bootstrap })).rejects.toMatchObject({ code: 'WRONG_NETWORK_KEY' });
-  await expect(dialler({ bootstrap, networkKey: otherKey })).rejects.toMatchObject({ code: 'WRONG_NETWORK_KEY' });
-  await expect(dialler({ bootstrap, networkKey, mesh: 'other' })).rejects.toMatchObject({ code: 'WRONG_MESH' });
+describe.each([
+  ['dials', node, nodeOf('40d65591')],
+  ['is dialled', nodeOf('40d65591'), node],
+])('40d65591 %s', (_, listener, dialler) => {
+  it.each([
+    ['WebSockets', loopback.WebSocket, () => ({})],
+    ['QUIC', loopback.QUIC, () => ({ libp2p: { transports: [overQuic()] } })],
+  ])('over %s with a key', async (_, address, modules) => {
+    const first = await listener({ networkKey, listen: [address], ...modules() });
+    await first.registry.register('first', () => 'here');
+    const refused = eventsOf(first, 'refused');
+    const dial = (options: MeshOptions) => dialler({ bootstrap: [addressOf(first)], ...modules(), ...options });
+    expect(await (await dial({ networkKey, listen: [] })).call('first', null)).toBe('here');
+    expect(refused).toEqual([]);
+    await expect(dial({})).rejects.toMatchObject({ code: 'WRONG_NETWORK_KEY' });
+    await expect(dial({ networkKey: otherKey })).rejects.toMatchObject({ code: 'WRONG_NETWORK_KEY' });
+    await expect(dial({ networkKey, mesh: 'other' })).rejects.toMatchObject({ code: 'WRONG_MESH' });
+  });
 });
 
-it('the release takes a member with QUIC addresses, and is not harmed by its identify', async () => {
-  const old = await released({});
-  const refused = eventsOf(old, 'refused');
-  const present = await beside([old], { listen: [loopback.QUIC, loopback.TCP], libp2p: { transports: [overQuic()] } });
-  await present.libp2p.register('/mine/1.0.0', {});
-  await present.registry.register('present', () => 'here');
-  const late = await released({ bootstrap: [addressOf(old)], listen: [] });
-  await pollUntil(() => late.registry.count() === 1);
-  expect(await late.call('present', null)).toBe('here');
-  expect(late.membership.get(present.id)?.addresses.join()).toContain('/quic-v1/p2p/');
-  expect(refused).toEqual([]);
+const steps = 'Stop all nodes, upgrade them, and start them again';
+const refusal = { code: 'WRONG_VERSION', message: expect.stringContaining(steps) };
+const reason = expect.stringMatching(`^WRONG_VERSION: .*${steps}`);
+
+describe.each<[Release, string, MeshOptions]>([
+  ['d54ad5b0', 'TCP', {}],
+  ['d54ad5b0', 'TCP with a key', { networkKey }],
+  ['bfe389bf', 'TCP', {}],
+  ['bfe389bf', 'WebSockets with a key', { networkKey, listen: [loopback.WebSocket] }],
+])('%s over %s is refused, and both sides name the steps', (release, _, options) => {
+  it('when it dials', async () => {
+    const present = await node(options);
+    const refused = eventsOf(present, 'refused');
+    await expect(nodeOf(release)({ ...options, bootstrap: [addressOf(present)] })).rejects.toMatchObject(refusal);
+    expect(refused[0]).toMatchObject({ reason });
+    expect(present.membership.members().map(({ id }) => id)).toEqual([present.id]);
+    expect(JSON.stringify(checkRefusals(present.status()))).toMatch(new RegExp(`was refused .*${steps}`));
+  });
+
+  it('when it is dialled', async () => {
+    const old = await nodeOf(release)(options);
+    const refused = eventsOf(old, 'refused');
+    await expect(node({ ...options, bootstrap: [addressOf(old)] })).rejects.toMatchObject(refusal);
+    await pollUntil(() => refused.length > 0);
+    expect(refused[0]).toMatchObject({ reason });
+  });
 });

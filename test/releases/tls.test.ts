@@ -10,7 +10,7 @@ import { RemoteNode } from './remote-node.ts';
 
 let from: string;
 beforeAll(async () => {
-  from = await releasedPackage('bfe389bf');
+  from = await releasedPackage('40d65591');
 }, 900_000);
 
 async function start(): Promise<Libp2pNetwork> {

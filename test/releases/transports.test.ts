@@ -12,7 +12,7 @@ type Version = keyof typeof versions;
 type Mesh = Awaited<ReturnType<typeof start>>;
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('bfe389bf'), 'dist/index.js'));
+  const entry = pathToFileURL(join(await releasedPackage('40d65591'), 'dist/index.js'));
   versions.released = (await import(/* @vite-ignore */ entry.href)).createMesh;
 }, 900_000);
 

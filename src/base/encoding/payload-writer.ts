@@ -66,11 +66,6 @@ export class PayloadWriter {
     return this.#at;
   }
 
-  /** True if an earlier release cannot read the value of this frame. */
-  get isExtended(): boolean {
-    return this.#isExtended;
-  }
-
   /** Returns a copy of the frame. */
   finish(isLongLived = this.#sorted): Uint8Array {
     // A long-lived frame gets its own memory instead of a slice that retains a pool.

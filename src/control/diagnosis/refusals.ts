@@ -11,7 +11,8 @@ const check = 'refused';
 const adviceOnJoining: Readonly<Record<string, string>> = {
   WRONG_NETWORK_KEY: 'If it belongs here, start it with the key of this node (--network-key-file, or networkKey).',
   WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
-  WRONG_VERSION: 'Install the same version of quorate there as here.',
+  WRONG_VERSION:
+    'Upgrade the older node. If the two cannot share a mesh, stop all nodes, upgrade them, and start them again (docs/upgrading.md).',
   NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes.',
   IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
 };

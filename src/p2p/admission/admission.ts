@@ -12,6 +12,7 @@ import {
   denied,
   type Hello,
   type HelloFrame,
+  type Refusal,
   type RefusalCode,
   type Rival,
   wrongKey,
@@ -27,6 +28,8 @@ export interface AdmissionPort {
   readonly isKeyProved?: boolean;
   /** True if the peer has dialled. If it is denied, the refusal then waits for its first frame. Default false. */
   readonly isInbound?: boolean;
+  /** Checks what the peer's hello does not tell. Returns undefined if there is no need. Never rejects. */
+  check?(theirs: Hello): Promise<Refusal | undefined> | undefined;
   /** Returns the rival: another connection with the same peer id, if any. Called when the peer's hello arrives. */
   rival(): Rival | undefined;
   /** Pings the rival, and resolves to true if it answers in time. Never rejects. */
@@ -47,6 +50,8 @@ export class Admission {
   #theirs: Hello | undefined;
   #isKeyProved: boolean;
   #hasGreeted = false;
+  #hasHeardHello = false;
+  #isLost = false;
   #accepted = false;
   #acceptedByPeer = false;
   #state: 'greeting' | 'admitted' | 'refused' = 'greeting';
@@ -81,8 +86,13 @@ export class Admission {
   }
 
   /** Refuses the connection regardless of the peer's hello. Does nothing if admission is already settled. */
-  refuse(refusal: Extract<Decision, { type: 'refuse' }>): void {
+  refuse(refusal: Refusal): void {
     if (this.#state === 'greeting') this.#follow(refusal);
+  }
+
+  /** Records that the connection has ended, so that a check or probe that is under way cannot admit it. */
+  onLost(): void {
+    this.#isLost = true;
   }
 
   get theirs(): Hello | undefined {
@@ -149,15 +159,30 @@ export class Admission {
   }
 
   #onHello(theirs: Hello): void {
-    if (this.#theirs !== undefined) {
+    if (this.#hasHeardHello) {
       this.#port.onViolation('a second hello');
       return;
     }
-    this.#theirs = theirs;
-    this.#onProof(theirs.proof);
+    this.#hasHeardHello = true;
+    // If the connection has proved the key, the check may know why the proof is missing. Otherwise `#answer` refuses.
+    const proof = theirs.proof ?? (this.#port.isKeyProved === true ? this.#port.proof : undefined);
+    this.#onProof(proof);
     if (this.settled) return;
-    const { proof } = this.#port;
-    this.#follow(decide({ mine: this.#mine, theirs, proof, denial: this.#port.denial(), rival: this.#port.rival() }));
+    const isFit = this.#decide({ ...theirs, ...(proof && { proof }) }, undefined).type === 'admit';
+    const checked = isFit ? this.#port.check?.(theirs) : undefined;
+    if (checked === undefined) this.#answer(theirs);
+    else void checked.then((refusal) => (refusal === undefined ? this.#answer(theirs) : this.refuse(refusal)));
+  }
+
+  /** Until now the connection was no rival to others, as if the hello were still on its way. */
+  #answer(theirs: Hello): void {
+    if (this.settled || this.#isLost) return;
+    this.#theirs = theirs;
+    this.#follow(this.#decide(theirs, this.#port.rival()));
+  }
+
+  #decide(theirs: Hello, rival: Rival | undefined): Decision {
+    return decide({ mine: this.#mine, theirs, proof: this.#port.proof, denial: this.#port.denial(), rival });
   }
 
   #follow(decision: Decision): void {
@@ -173,7 +198,7 @@ export class Admission {
         return;
       case 'probe':
         void this.#port.probeRival().then((answers) => {
-          if (this.#state !== 'greeting') return;
+          if (this.settled || this.#isLost) return;
           if (answers) this.#follow(decision.otherwise);
           else {
             this.#port.dropRival();

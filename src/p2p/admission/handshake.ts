@@ -24,7 +24,7 @@ export const helloProtocol = '/quorate/hello/1';
 /** Far above the size of an honest frame (about 120 bytes), and small enough to be harmless. */
 export const maxHelloBytes = 1_024;
 /** The range of wire versions that this code supports. Raise it when a protocol changes incompatibly. */
-export const wireVersions = { min: 1, max: 1 } as const;
+export const wireVersions = { min: 1, max: 2 } as const;
 
 /** In UTF-16 units: two such names and the rest of a hello stay below `maxHelloBytes` in any script. */
 export const maxNameLength = 128;
@@ -71,7 +71,7 @@ export type HelloFrame =
   | { readonly type: 'ping' }
   | { readonly type: 'pong' };
 
-/** A proof is a ping with content. Earlier releases ignore that before admission, and would end on a new number. */
+/** A proof is a ping with content: a peer that does not know it ignores it, and would end on an unknown number. */
 const frameNumbers = { hello: 1, accept: 2, refuse: 3, bye: 4, ping: 5, proof: 5, pong: 6 } as const;
 const refusalNumbers: Readonly<Record<RefusalCode, number>> = {
   WRONG_MESH: 1,

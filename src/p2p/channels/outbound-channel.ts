@@ -12,8 +12,6 @@ import type { Channel, Network } from '../network.ts';
 
 /** Is notified of the outcome of a frame. */
 export interface FrameOwner {
-  /** Asked just before the frame is sent. If it returns false, the frame is dropped without another notice. */
-  maySend?(channel: Channel, frame: Uint8Array): boolean;
   /** The frame is being passed to the channel. */
   onSent(channel: Channel): void;
   /** The frame never left this node. */
@@ -198,7 +196,6 @@ export class OutboundChannel {
   }
 
   #give(channel: Channel, frame: Uint8Array, owner: FrameOwner | undefined): void {
-    if (owner?.maySend?.(channel, frame) === false) return;
     owner?.onSent(channel);
     if (!channel.send(frame) && !channel.closed) this.#waitUntilDrained(channel);
   }

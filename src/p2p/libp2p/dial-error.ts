@@ -4,7 +4,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
 import type { GuardedConnection } from './connection.ts';
-import { isMarked, nonceBytes } from './opening.ts';
+import { nonceBytes } from './opening.ts';
 import { DialFailure } from './transport.ts';
 
 export interface DialCircumstances {
@@ -57,17 +57,10 @@ function keysDiffer({ hasWrongOpening, first, bytesRead }: GuardedConnection, ke
   return hasWrongOpening && !looksLikeText(first) && (keyed || bytesRead === nonceBytes);
 }
 
-/** Returns whether a failed dial ended as it does at a node of an earlier release that has another key. */
-export function mayHideWrongKey(error: unknown): boolean {
-  if (!(error instanceof DialFailure) || error.connection === undefined) return false;
-  const { hasCipher, bytesRead, first } = error.connection;
-  return hasCipher && bytesRead === nonceBytes && !isMarked(first) && !looksLikeText(first);
-}
-
 /** The start of a nonce may be printable for a few bytes, but almost never for this many. */
 const minTextBytes = 12;
 
-function looksLikeText(bytes: Uint8Array): boolean {
+export function looksLikeText(bytes: Uint8Array): boolean {
   const isPrintable = (byte: number): boolean => (byte >= 0x20 && byte < 0x7f) || byte === 0x0a || byte === 0x0d;
   return bytes.length >= minTextBytes && bytes.every(isPrintable);
 }

@@ -15,7 +15,8 @@ import { refusalError } from '../admission/handshake.ts';
 import { FutileDials } from '../limits/futile-dials.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
-import { dialError, isOwnKey, mayHideWrongKey, resting, wrongNetworkKey } from './dial-error.ts';
+import { dialError, isOwnKey, resting, wrongNetworkKey } from './dial-error.ts';
+import { cipherDelaysMs, mayHideWrongKey } from './earlier-releases.ts';
 import { networkOf } from './inbound-gate.ts';
 import { SelfMeetings } from './self-meeting.ts';
 import type { Sessions } from './sessions.ts';
@@ -32,12 +33,6 @@ export interface DialerPort {
   /** Returns why a peer may not be connected; undefined when it may. */
   denial(peer: NodeId): string | undefined;
 }
-
-/**
- * A node of an earlier release answers a wrong key only by hanging up. So the dial is repeated, with these pauses before
- * the first encrypted bytes. The key is blamed only if every connection outlasts its pause, and ends on those bytes.
- */
-const cipherDelaysMs = [0, 50, 100, 200];
 
 export class Dialer {
   readonly #port: DialerPort;

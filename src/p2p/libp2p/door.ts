@@ -36,6 +36,8 @@ export interface Keeper {
 export interface Door {
   /** When the peer last sent something. */
   readonly heardAt: number;
+  /** The transport has brought the muxer. */
+  readonly hasOwnMuxer: boolean;
   open(keeper: Keeper): void;
   /** Lifts the limits for strangers. The peer may now open streams at the rate that `openings` allows. */
   letIn(openings: Allowance): void;
@@ -58,6 +60,7 @@ export function yamuxWithDoor(clock: Clock): () => StreamMuxerFactory {
     connection.pause();
     const muxer = yamux(() => keeper?.protocols() ?? []).createStreamMuxer(connection);
     doors.set(muxer.streams, {
+      hasOwnMuxer: false,
       get heardAt() {
         return muxer.heardAt;
       },
@@ -89,6 +92,7 @@ export function withDoor(factory: StreamMuxerFactory, clock: Clock): StreamMuxer
 /** Holds back each stream that the muxer announces, and announces it again once it has a protocol. */
 class ForeignDoor implements Door {
   heardAt: number;
+  readonly hasOwnMuxer = true;
   readonly #muxer: StreamMuxer;
   readonly #connection: MessageStream;
   readonly #clock: Clock;

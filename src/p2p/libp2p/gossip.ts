@@ -1,9 +1,8 @@
 /**
  * Broadcasts over gossipsub, among members only. It runs on libp2p's own components, and is guarded from outside:
  *
- * - The registrar's topologies learn of a member when it is admitted. Identify would take a round trip more, and
- *   earlier nodes do not answer it. A filter hides the other peers that identify reports, and a middleware refuses
- *   their streams.
+ * - The registrar's topologies learn of a member when it is admitted. Identify would take a round trip more.
+ *   A filter hides the other peers that identify reports, and a middleware refuses their streams.
  * - Gossipsub queues everything that a peer sends. The middleware limits that (gossip-packets.ts).
  * - A gossip stream can break: through a bad packet, a full buffer, or a second connection closing. Gossipsub never
  *   opens it again, although the peer is still connected. A periodic sweep attaches the peer again. If that does not

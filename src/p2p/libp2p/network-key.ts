@@ -11,8 +11,8 @@
  * - It has a key, and the decrypted start is not the header: the peer has a different key.
  * - It has a key, and the raw start is the header: the peer has no key.
  * - It has no key, and the start is 24 bytes other than the header: that is a nonce, so the peer has a key.
- * A listener answers a wrong key with the plain header, so that the dialler has this evidence too. Earlier releases only
- * hang up, like a broken connection; a mark in the nonce tells them apart. The wire format is standard libp2p.
+ * A listener answers a wrong key with the plain header, so that the dialler has this evidence too. A mark in its nonce
+ * says that it does so: others only hang up, like a broken connection. The wire format is standard libp2p.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { ConnectionProtector } from '@libp2p/interface';

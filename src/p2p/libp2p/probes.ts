@@ -13,7 +13,7 @@ import {
 import { ping } from '@libp2p/ping';
 import type { GossipComponents } from './gossip.ts';
 
-const pingProtocol = '/ipfs/ping/1.0.0';
+export const pingProtocol = '/ipfs/ping/1.0.0';
 /** A ping has 32 bytes. The stock handler reads all that arrives, even while the peer does not take the echo. */
 const maxPingBytes = 65_536;
 
@@ -59,7 +59,7 @@ export class Probes {
   /** Identifies a peer that has become a member or a guest, if the application needs that. */
   met(connection: Connection): void {
     if (!this.#isNeeded || this.#libp2p === undefined) return;
-    // Earlier releases and some guests do not answer. As in libp2p, topologies then do not hear of the peer.
+    // Some guests do not answer. As in libp2p, topologies then do not hear of the peer.
     (this.#libp2p.services['identify'] as Identify).identify(connection).catch(() => undefined);
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { Connection, Stream } from '@libp2p/interface';
-import { asError } from '../../base/errors.ts';
+import { asError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
@@ -23,6 +23,7 @@ import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
 import { provedKeyByPnet } from './connection.ts';
 import { type Door, doorOf } from './door.ts';
+import { checkRelease } from './earlier-releases.ts';
 import { FrameRoom } from './frame-room.ts';
 import { MuxerViolation } from './muxer.ts';
 
@@ -230,6 +231,7 @@ export class Session {
     // Aborting the connection closes the hello stream, which calls this method again. libp2p throws on a second abort.
     if (this.#over || this.#aborted) return;
     this.#aborted = true;
+    this.admission.onLost();
     this.#resolveOutcome({ type: 'lost', why });
     this.#cut(new Error(why));
   }
@@ -237,6 +239,7 @@ export class Session {
   /** Records that the connection has closed. */
   onClosed(): void {
     this.#over = true;
+    this.admission.onLost();
     this.#gone.resolve();
     this.#resolveOutcome({ type: 'lost', why: 'the connection closed before both sides agreed' });
     for (const waiter of this.#pongWaiters.splice(0)) waiter(false);
@@ -257,6 +260,11 @@ export class Session {
       isInbound: !this.outbound,
       send: (frame) => this.#send(frame),
       denial: () => this.#port.denial(this.peer),
+      check: (theirs) =>
+        checkRelease(theirs, this.connection)?.catch((error: unknown) => {
+          if (!this.admission.settled) this.abort(`its release could not be checked (${messageOf(error)})`);
+          return undefined;
+        }),
       rival: () => {
         const found = this.#port.rival(this);
         this.#rival = found?.session;

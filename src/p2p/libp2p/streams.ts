@@ -4,7 +4,7 @@ import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
-import { unreachable, unspoken } from '../network-errors.ts';
+import { unreachable, unsupported } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
@@ -67,7 +67,7 @@ export class Streams {
       throw ending();
     } catch (cause) {
       if (signal?.aborted === true) throw signal.reason;
-      const why = isUnsupported(cause) ? unspoken(protocol) : `no stream for ${protocol} could be opened`;
+      const why = isUnsupported(cause) ? unsupported(protocol) : `no stream for ${protocol} could be opened`;
       throw unreachable(peer, why, cause, { peer, protocol });
     }
   }

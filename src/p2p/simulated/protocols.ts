@@ -2,7 +2,7 @@
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
-import { notConnected, unreachable, unspoken } from '../network-errors.ts';
+import { notConnected, unreachable, unsupported } from '../network-errors.ts';
 import { SimulatedChannel } from './channel.ts';
 import type { Endpoint } from './connection.ts';
 
@@ -59,7 +59,7 @@ export class Protocols {
   /** Accepts a channel that the peer opens. Returns the reason if it is refused. */
   #accept(endpoint: Endpoint, theirs: SimulatedChannel, protocol: string): string | undefined {
     const handler = this.#handlers.get(protocol);
-    if (handler === undefined) return unspoken(protocol);
+    if (handler === undefined) return unsupported(protocol);
     const { limits, onChannel } = handler;
     const open = [...endpoint.channels].filter((channel) => channel.protocol === protocol && channel.inbound).length;
     if (open >= limits.maxInboundPerPeer) {

@@ -127,7 +127,7 @@ export class Link {
     const { clock, open, self } = this.#parts;
     using opening = new Deadline(clock, openTimeoutMs);
     this.#opening = opening;
-    // Membership reports why a peer cannot be reached. A node of an earlier release does not speak the protocol.
+    // Membership reports why a peer cannot be reached.
     const channel = await open(this.peer, opening.signal).catch(() => undefined);
     this.#opening = undefined;
     if (channel !== undefined) this.#use(channel, self < this.peer);

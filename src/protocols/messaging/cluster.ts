@@ -12,19 +12,8 @@ import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { MemberState, Membership } from '../membership/membership.ts';
 import type { StreamOptions } from './call-options.ts';
-import { messageLimitOn, withEarlierVersions } from './earlier-peers.ts';
 import { FrameReader } from './frame-reader.ts';
-import {
-  bulkProtocol,
-  callProtocol,
-  earlierBulkProtocol,
-  earlierCallProtocol,
-  earlierStreamProtocol,
-  type Frame,
-  type ReplyHead,
-  sharedProtocol,
-  streamProtocol,
-} from './frames.ts';
+import { bulkProtocol, callProtocol, type Frame, type ReplyHead, sharedProtocol, streamProtocol } from './frames.ts';
 import { InboundChannel, type InboundHost } from './inbound.ts';
 import { InboundStream } from './inbound-stream.ts';
 import { maxHeaderBytes, maxStreamChannels } from './limits.ts';
@@ -97,7 +86,6 @@ export class ClusterMessaging extends LocalMessaging {
   /** Counts `#streams` by the peer that each went to first. */
   readonly #streamsTo: PeerQuotas;
   readonly #streamChannels = new Map<NodeId, StreamChannels>();
-  readonly #network: Pick<Network, 'open'>;
   readonly #callHost: RemoteCallHost;
   readonly #inboundHost: InboundHost;
   readonly #stopListening: () => void;
@@ -113,7 +101,6 @@ export class ClusterMessaging extends LocalMessaging {
     this.#strays = new Allowances(this.clock, straysPerSecond, this.limits.maxOutgoingCallsPerPeer);
     this.#memory = new PeerQuotas(this.limits.maxInboundBytesPerPeer);
     this.#streamsTo = new PeerQuotas(this.limits.maxInboundStreamsPerPeer);
-    this.#network = withEarlierVersions(options.network);
     this.#reader = new FrameReader(this.clock, (agent) => this.dispatcher.has(agent));
     this.#callHost = this.#makeCallHost();
     this.#inboundHost = this.#makeInboundHost();
@@ -203,7 +190,7 @@ export class ClusterMessaging extends LocalMessaging {
       memory: this.#memory.of(record.node),
       reader: this.#reader,
       clock: this.clock,
-      open: (peer, signal) => this.#channelsTo(peer).open(outgoing.agent, signal),
+      open: (peer, signal) => this.#channelsTo(peer).open(signal),
       follow: (from, hint) => this.#whereTo(outgoing.agent, from, hint),
       openHere: () =>
         this.dispatcher.has(outgoing.agent)
@@ -227,7 +214,7 @@ export class ClusterMessaging extends LocalMessaging {
     if (channels === undefined) {
       channels = new StreamChannels({
         peer,
-        network: this.#network,
+        network: this.#options.network,
         clock: this.clock,
         ensureConnected: this.#options.ensureConnected,
         onMalformed: (from, channel, reason) => this.#onMalformed(from, channel, reason),
@@ -242,7 +229,7 @@ export class ClusterMessaging extends LocalMessaging {
     if (link === undefined) {
       link = new PeerLink({
         peer,
-        network: this.#network,
+        network: this.#options.network,
         clock: this.clock,
         limits: this.limits,
         reader: this.#reader,
@@ -310,12 +297,9 @@ export class ClusterMessaging extends LocalMessaging {
       });
       this.#inboundStreams.add(stream);
     };
-    for (const protocol of [callProtocol, earlierCallProtocol])
-      this.#handle(protocol, limits.bulkThresholdBytes, 2, onCalls);
-    for (const protocol of [bulkProtocol, earlierBulkProtocol])
-      this.#handle(protocol, messageLimitOn(protocol, limits), 2, onCalls);
-    for (const protocol of [streamProtocol, earlierStreamProtocol])
-      this.#handle(protocol, messageLimitOn(protocol, limits), maxStreamChannels, onStream);
+    this.#handle(callProtocol, limits.bulkThresholdBytes, 2, onCalls);
+    this.#handle(bulkProtocol, limits.maxMessageBytes, 2, onCalls);
+    this.#handle(streamProtocol, limits.maxMessageBytes, maxStreamChannels, onStream);
     this.#handle(sharedProtocol, limits.maxMessageBytes + laneHeaderBytes, 2, (channel) =>
       new SharedChannel(channel.peer, {
         onLane: (lane) => (this.stopped ? lane.abort(stopped()) : onStream(lane)),

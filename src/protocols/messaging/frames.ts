@@ -48,10 +48,6 @@ export const callProtocol = '/quorate/call/2';
 export const bulkProtocol = '/quorate/bulk/2';
 export const streamProtocol = '/quorate/stream/2';
 export const sharedProtocol = '/quorate/lanes/1';
-/** The same frames as in version 2, with lower limits and no extensions (earlier-peers.ts). */
-export const earlierCallProtocol = '/quorate/call/1';
-export const earlierBulkProtocol = '/quorate/bulk/1';
-export const earlierStreamProtocol = '/quorate/stream/1';
 
 export const frameType = {
   request: 1,
@@ -111,9 +107,6 @@ const reader = new PayloadReader();
 const withExtensions = { lower, raise, anyForm: true };
 const withoutExtensions = { anyForm: true };
 
-/** The frames whose values have extensions. */
-export const extendedFrames = new WeakSet<Uint8Array>();
-
 /**
  * True while the shared writer is in use. A getter in the application's object may send another message during
  * encoding, and must not overwrite the frame in progress.
@@ -126,9 +119,7 @@ function write(maxBytes: number, fill: (out: PayloadWriter) => void, form: Form 
   try {
     out.begin(maxBytes + maxHeaderBytes, form);
     fill(out);
-    const frame = out.finish();
-    if (out.isExtended) extendedFrames.add(frame);
-    return frame;
+    return out.finish();
   } finally {
     if (outermost) writing = false;
   }
@@ -250,7 +241,7 @@ export function encodeFailed(error: QuorateError, maxBytes: number): Uint8Array 
 function withError(error: QuorateError, frameBytes: number, start: (out: PayloadWriter) => void): Uint8Array {
   // A code without a wire number must not be mapped to one that declares a retry safe.
   const wireCode = wireCodes.indexOf(wireCodes.includes(error.code) ? error.code : 'UNKNOWN_OUTCOME');
-  // It has no extensions, so that every release can read it.
+  // It has no extensions, because the receiver reads its fields (`decodeFrame`).
   const attempt = (maxBytes: number, details: object): Uint8Array =>
     write(
       maxBytes,
@@ -431,15 +422,7 @@ function readError(): QuorateError {
   const { message, data, cause } = body as { readonly [key: string]: Value };
   if (typeof message !== 'string' || message.length > 4_096) throw new MalformedFrame('An error without a message.');
   const details = isPlainObject(data) ? data : {};
-  // An earlier release sends no cause, but describes what the handler threw in the data.
-  const thrown = cause ?? (code === 'HANDLER_FAILED' && 'name' in details ? causeInData(details) : undefined);
-  return new QuorateError(code, message, details, { cause: thrown && reviveThrown(thrownIn(thrown)) });
-}
-
-/** Follows the data of calls within calls. The decoder has bounded its depth. */
-function causeInData({ name, message, code, data }: { readonly [key: string]: Value }): Value {
-  const isNested = code === 'HANDLER_FAILED' && isPlainObject(data) && 'name' in data;
-  return { name, message, code, data, cause: isNested ? causeInData(data) : undefined };
+  return new QuorateError(code, message, details, { cause: cause && reviveThrown(thrownIn(cause)) });
 }
 
 function isPlainObject(value: Value): value is { readonly [key: string]: Value } {

@@ -8,15 +8,12 @@ import type { Value } from '../../base/value.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { via } from './caller.ts';
-import { unfitOn } from './earlier-peers.ts';
 import {
   callProtocol,
   drainingFrame,
-  earlierCallProtocol,
   encodeError,
   encodeMoved,
   encodeReply,
-  extendedFrames,
   type Frame,
   frameType,
   type ReplyHead,
@@ -71,26 +68,15 @@ export class InboundChannel {
   /** Sends a reply. Large replies use the bulk channel, so that they do not delay small ones. */
   answer(frame: Uint8Array, invocation: InboundInvocation): void {
     if (this.channel.closed) return;
-    const { limits } = this.#host;
-    if (frame.length <= limits.bulkThresholdBytes && !extendedFrames.has(frame)) {
-      this.#send(frame);
-      return;
-    }
-    const maySend = (channel: Channel): boolean => {
-      const { id, agent, method } = invocation;
-      const error = unfitOn(channel, frame, limits);
-      if (error !== undefined) this.#send(encodeError(id, undefined, handlerFailed(agent, method, error)));
-      return error === undefined;
-    };
     // Large replies must not pile up on a congested channel: it would be aborted, with all its calls.
-    const isBulk = this.channel.protocol !== callProtocol && this.channel.protocol !== earlierCallProtocol;
-    if (frame.length <= limits.bulkThresholdBytes || (isBulk && !this.#paused)) {
-      if (maySend(this.channel)) this.#send(frame);
+    const isFreeBulk = this.channel.protocol !== callProtocol && !this.#paused;
+    if (isFreeBulk || frame.length <= this.#host.limits.bulkThresholdBytes) {
+      this.#send(frame);
       return;
     }
     const lost = (): void =>
       this.#send(encodeError(invocation.id, undefined, unknownOutcome(invocation.agent, 'reply-lost')));
-    const owner: FrameOwner = { maySend, onSent: () => undefined, onUndelivered: lost };
+    const owner: FrameOwner = { onSent: () => undefined, onUndelivered: lost };
     if (!this.#host.sendBulk(this.channel.peer, frame, owner)) lost();
   }
 

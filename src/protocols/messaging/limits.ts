@@ -24,8 +24,6 @@ export interface MessagingLimits {
   readonly mailboxSize: number;
   /** Encoded size of one message, reply or stream item, in bytes. Larger data must be streamed. */
   readonly maxMessageBytes: number;
-  /** The same with a peer of an earlier release. */
-  readonly earlierMessageBytes: number;
   /** Larger frames use a separate channel, so that small calls do not queue behind them. 16 KiB is one TLS record. */
   readonly bulkThresholdBytes: number;
   /** Calls in flight to one peer, at most 65,535. Further ones are `REJECTED` with reason `overloaded`. */
@@ -73,7 +71,6 @@ export const defaultMessagingLimits: MessagingLimits = {
   concurrency: 64,
   mailboxSize: 1_024,
   maxMessageBytes: 64 * 1024 * 1024,
-  earlierMessageBytes: 4 * 1024 * 1024,
   bulkThresholdBytes: 16 * 1024,
   maxOutgoingCallsPerPeer: 8_192,
   maxOutgoingBytesPerPeer: 32 * 1024 * 1024,
@@ -93,7 +90,7 @@ export const defaultMessagingLimits: MessagingLimits = {
   maxMoves: 2,
 };
 
-/** Streams from one peer that may have a channel of their own. Earlier releases accept no others. */
+/** Streams from one peer that may have a channel of their own. */
 export const maxStreamChannels = 64;
 /** The longest allowed timeout, about 24 days. It must fit into a 32-bit field of milliseconds. */
 export const maxTimeoutMs = 0x7fff_ffff;

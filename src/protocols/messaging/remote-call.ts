@@ -5,7 +5,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { unfitOn } from './earlier-peers.ts';
 import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 import type { PendingCounter } from './local.ts';
@@ -114,12 +113,6 @@ export class RemoteCall implements LinkedCall {
 
   #giveUpAfter(ms: number): Timer {
     return this.#host.clock.after(ms, () => this.#giveUp('deadline'));
-  }
-
-  maySend(channel: Channel, frame: Uint8Array): boolean {
-    const error = unfitOn(channel, frame, this.#host.limits);
-    if (error !== undefined) this.#fail(error);
-    return error === undefined;
   }
 
   onSent(channel: Channel): void {

@@ -5,7 +5,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { unfitOn } from './earlier-peers.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { encodeCredit, encodeFailed, encodeOpen, endFrame, frameType } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
@@ -100,15 +99,13 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
         return;
       }
       this.#channel = channel;
-      const unfit = unfitOn(channel, frame, limits);
-      if (unfit !== undefined) throw unfit;
       channel.listen({
         onFrame: (bytes) => this.#onFrame(channel, bytes),
         onClose: (error) => this.#onClose(channel, error),
       });
       channel.send(frame);
     } catch (error) {
-      const own = isQuorateError(error) && ['PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE', 'REJECTED'].includes(error.code);
+      const own = isQuorateError(error) && ['PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE'].includes(error.code);
       const failure = own ? error : notDelivered(outgoing.agent, 'unreachable', this.#peer, error);
       this.#fail(failure, failure);
     }

@@ -6,11 +6,8 @@ import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
-import type { AgentId } from '../../base/value.ts';
 import { openTimeoutMs, type Route, reach } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { isUnspoken } from '../../p2p/network-errors.ts';
-import { earlierStreamLimit } from './earlier-peers.ts';
 import { sharedProtocol, streamProtocol } from './frames.ts';
 import { maxStreamChannels } from './limits.ts';
 import { SharedChannel } from './shared-channel.ts';
@@ -45,13 +42,8 @@ export class StreamChannels {
     return this.#sharing === undefined && this.#countOwn() === 0;
   }
 
-  /** Rejects with `REJECTED` if the peer is of an earlier release, and has all the streams that it accepts. */
-  async open(agent: AgentId, signal: AbortSignal): Promise<Channel> {
-    if (this.#countOwn() >= ownChannels) {
-      const lane = await this.#openLane(signal);
-      if (lane !== undefined) return lane;
-      if (this.#countOwn() >= maxStreamChannels) throw earlierStreamLimit(agent, this.#options.peer);
-    }
+  async open(signal: AbortSignal): Promise<Channel> {
+    if (this.#countOwn() >= ownChannels) return this.#openLane(signal);
     this.#opening += 1;
     try {
       const channel = await reach({ ...this.#options, protocol: streamProtocol }, signal);
@@ -67,8 +59,7 @@ export class StreamChannels {
     return this.#own.size + this.#opening;
   }
 
-  /** Resolves with undefined if the peer knows no lanes. */
-  async #openLane(signal: AbortSignal): Promise<Channel | undefined> {
+  async #openLane(signal: AbortSignal): Promise<Channel> {
     this.#sharing ??= this.#share();
     const { shared, opened } = this.#sharing;
     const lane = shared.newLane();
@@ -77,7 +68,6 @@ export class StreamChannels {
       return lane;
     } catch (error) {
       lane.abort(asError(error));
-      if (isUnspoken(error)) return undefined;
       throw error;
     }
   }

@@ -4,7 +4,6 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { unfitOn } from './earlier-peers.ts';
 import { encodeItem, type Frame, itemCost } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 import type { Quota } from './peer-quotas.ts';
@@ -203,8 +202,6 @@ export class ItemPump {
       let frame: Uint8Array;
       try {
         frame = encodeItem(result.value, this.#limits.maxMessageBytes);
-        const unfit = unfitOn(this.#channel, frame, this.#limits);
-        if (unfit !== undefined) throw unfit;
       } catch (error) {
         await iterator.return?.();
         return { kind: 'threw', error };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Admission, type AdmissionPort } from '../../../src/p2p/admission/admission.ts';
-import type { Hello, HelloFrame, Rival } from '../../../src/p2p/admission/handshake.ts';
+import type { Hello, HelloFrame, Refusal, Rival } from '../../../src/p2p/admission/handshake.ts';
 
 const hello: Hello = { wireMin: 1, wireMax: 1, mesh: 'm', version: '1', instance: new Uint8Array(16), epoch: 1 };
 const rival: Rival = { instance: new Uint8Array(16).fill(1), admitted: true, preferred: 'this' };
@@ -50,6 +50,28 @@ describe('Admission', () => {
     expect(a.log).toEqual(['NOT_ALLOWED by us']);
     expect(b.log).toEqual(['NOT_ALLOWED by them']);
     expect([a.admission.admitted, b.admission.admitted]).toEqual([false, false]);
+  });
+
+  it('gives no answer while a check is under way, and tells both sides of its refusal', async () => {
+    const checked = Promise.withResolvers<Refusal>();
+    const [a, b] = [side(hello, { check: () => checked.promise }), side(hello)];
+    await converse(a, b);
+    expect([a.log, b.log]).toEqual([[], []]);
+    checked.resolve({ type: 'refuse', code: 'WRONG_VERSION', detail: 'too old' });
+    await converse(a, b);
+    expect([a.log, b.log]).toEqual([['WRONG_VERSION by us'], ['WRONG_VERSION by them']]);
+  });
+
+  it.each([false, true])('admits after a check or a probe, unless the connection is lost (%s)', async (isLost) => {
+    const due = Promise.withResolvers<undefined>();
+    const checking = { check: () => due.promise };
+    const probing = { rival: () => rival, probeRival: () => due.promise.then(Boolean) };
+    const pairs = [checking, probing].map((port) => [side(hello, port), side(hello)] as const);
+    for (const [a, b] of pairs) await converse(a, b);
+    if (isLost) for (const [a] of pairs) a.admission.onLost();
+    due.resolve(undefined);
+    for (const [a, b] of pairs) await converse(a, b);
+    expect(pairs.map(([a]) => a.log)).toEqual(isLost ? [[], []] : [['admitted'], ['rival dropped', 'admitted']]);
   });
 
   it('says nothing to a denied peer that has dialled, until it has spoken', () => {

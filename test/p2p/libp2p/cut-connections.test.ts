@@ -104,7 +104,7 @@ describe('a node with a key', () => {
     expect(complaints).toMatchObject([{ reason: expect.stringMatching(/^WRONG_NETWORK_KEY/) }]);
   });
 
-  /** Acts as earlier releases do if the key is wrong, for the first `times` connections. Then it acts as `later`. */
+  /** Acts as release 40d65591 does if the key is wrong, for the first `times` connections. Then it acts as `later`. */
   function hangingUp(times: number, later: (socket: Socket) => void = (socket) => socket.destroy()) {
     let seen = 0;
     return serve((socket) => {
@@ -114,7 +114,7 @@ describe('a node with a key', () => {
     });
   }
 
-  it('names another key of an earlier release, which only hangs up', async () => {
+  it('names another key of release 40d65591, which only hangs up', async () => {
     expect(await dial(await hangingUp(Number.POSITIVE_INFINITY))).toMatch(/^WRONG_NETWORK_KEY/);
   });
 
@@ -124,7 +124,7 @@ describe('a node with a key', () => {
     expect(await dial(await hangingUp(3, pass))).toBe('met');
   });
 
-  it('does not blame the key of an earlier release whose connections all end after the nonce', async () => {
+  it('does not blame the key of release 40d65591 whose connections all end after the nonce', async () => {
     expect(await dial(await serve((socket) => socket.resume().end(randomBytes(nonceBytes))))).toMatch(brokenOnly);
   });
 

@@ -135,7 +135,7 @@ async function answersTo(connection: Connection, frames: HelloFrame[]): Promise<
   return answers;
 }
 
-const hello = { wireMin: 1, wireMax: 1, mesh: 'guess', version: '1', instance: new Uint8Array(16), epoch: 1 };
+const hello = { wireMin: 1, wireMax: 2, mesh: 'guess', version: '1', instance: new Uint8Array(16), epoch: 1 };
 const noKey = [
   { type: 'proof', proof: expect.any(Uint8Array) },
   { type: 'refuse', code: 'WRONG_NETWORK_KEY', detail: 'this node has another network key' },

@@ -76,7 +76,7 @@ async function visit(address: string, proofTo?: NodeId, encryption: Encryption =
     const header = new Uint8Array(maxHeaderBytes);
     stream.send(Buffer.concat([header.subarray(0, writeHeader(header, 0, bytes.length)), bytes]));
   };
-  const hello = { wireMin: 1, wireMax: 1, mesh: 'mesh', version: '0', instance: new Uint8Array(16), epoch: 1 };
+  const hello = { wireMin: 1, wireMax: 2, mesh: 'mesh', version: '0', instance: new Uint8Array(16), epoch: 1 };
   send({
     type: 'hello',
     hello: proofTo === undefined ? hello : { ...hello, proof: keyProof(networkKey, id, proofTo) },

@@ -63,7 +63,7 @@ async function open(from: MemoryNode, protocol: string) {
 }
 
 describe('a hostile peer', () => {
-  test.each(['/quorate/call/1', '/quorate/bulk/2', '/quorate/stream/2'])(
+  test.each(['/quorate/call/2', '/quorate/bulk/2', '/quorate/stream/2'])(
     'garbage on %s ends that channel and is counted',
     async (protocol) => {
       const { victim, attacker } = victimAndAttacker();
@@ -82,7 +82,7 @@ describe('a hostile peer', () => {
     },
   );
 
-  test.each(['/quorate/call/1', '/quorate/bulk/2', '/quorate/stream/2'])(
+  test.each(['/quorate/call/2', '/quorate/bulk/2', '/quorate/stream/2'])(
     'a channel of %s that was reset before it was handed over leaves nothing behind',
     (protocol) => {
       const { victim, attacker } = victimAndAttacker();
@@ -107,9 +107,9 @@ describe('a hostile peer', () => {
     victim.register('agent', () => new Promise(() => undefined));
     const request = encodeRequest(1, 5, 'agent', plain, 60_000, 1, limit);
     for (const [protocol, ...frames] of [
-      ['/quorate/call/1', encodeItem(1, limit)],
-      ['/quorate/call/1', Uint8Array.of(7)],
-      ['/quorate/call/1', request, request], // one id twice
+      ['/quorate/call/2', encodeItem(1, limit)],
+      ['/quorate/call/2', Uint8Array.of(7)],
+      ['/quorate/call/2', request, request], // one id twice
       ['/quorate/stream/2', encodeCredit(20, 1)], // before it opens
       ['/quorate/stream/2', encodeOpen('agent', plain, 1_000, 0xffff_ffff, 1, limit)], // absurd credit
     ] as const) {
@@ -128,7 +128,7 @@ describe('a hostile peer', () => {
       signals.push(signal);
       return new Promise(() => undefined);
     });
-    const { channel } = await open(attacker, '/quorate/call/1');
+    const { channel } = await open(attacker, '/quorate/call/2');
     for (let id = 0; id < 10; id++) channel.send(encodeRequest(1, id, 'agent', plain, 60_000, id, limit));
     channel.send(Uint8Array.of(99));
     await turns();
@@ -159,7 +159,7 @@ describe('a hostile peer', () => {
   test('a storm of cancels is nothing', async () => {
     const { victim, attacker } = victimAndAttacker();
     victim.register('agent', () => 'fine');
-    const { channel, received } = await open(attacker, '/quorate/call/1');
+    const { channel, received } = await open(attacker, '/quorate/call/2');
     for (let id = 0; id < 10_000; id++) channel.send(encodeCancel(id));
     channel.send(encodeRequest(1, 3, 'agent', plain, 60_000, 1, limit));
     await turns();
@@ -173,7 +173,7 @@ describe('a hostile peer', () => {
       runs += 1;
       return new Promise(() => undefined);
     });
-    const { channel, received } = await open(attacker, '/quorate/call/1');
+    const { channel, received } = await open(attacker, '/quorate/call/2');
     for (let id = 0; id < 2_000; id++) channel.send(encodeRequest(1, id, 'agent', plain, 60_000, id, limit));
     await turns();
     expect(runs).toBe(10);
