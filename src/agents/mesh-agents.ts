@@ -53,7 +53,6 @@ import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
-import { Fences } from './supervision/earlier-release.ts';
 import { type HostedKind, kindTerms } from './supervision/kind-options.ts';
 import { type Placed, Placer } from './supervision/placer.ts';
 import { type MoveOptions, type Patience, SupervisedAgents, type Wanted } from './supervision/supervised-agents.ts';
@@ -63,7 +62,7 @@ import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
 export interface MeshAgentsParts
-  extends Omit<SupervisorParts, 'startChild' | 'specs' | 'states' | 'fences' | 'kinds' | 'place' | 'hasRoom'>,
+  extends Omit<SupervisorParts, 'startChild' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom'>,
     Pick<ArchiveParts, 'client' | 'status'>,
     Pick<SleepParts, 'suspects'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
@@ -104,13 +103,11 @@ export class MeshAgents implements Agents {
     const states = new SavedStates({ ...parts, archive, hosts: specs.hosts, authorsOf });
     this.#states = states;
     const kinds = this.#kinds;
-    const fences = new Fences(parts.entries, specs, archive);
-    this.#placer = new Placer(specs, parts.membership, parts.clock, kinds, fences);
+    this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
     this.#supervisor = new Supervisor({
       ...parts,
       specs,
       states,
-      fences,
       kinds,
       place: (wanted) => this.#placer.place(wanted),
       hasRoom: (wanted) => this.#placer.hasRoom(wanted),
@@ -120,7 +117,6 @@ export class MeshAgents implements Agents {
       ...parts,
       supervisor: this.#supervisor,
       placer: this.#placer,
-      fences,
       isClaimOfWake,
       mayWake: (id) => this.#sleep.kinds.mayWake(id),
     });

@@ -1,158 +1,74 @@
-/** Saved states of agents pass between the released commit and this one, in a mesh and on disk. */
+/** Agents and their states pass between nodes of the last release and of this one, and come from older disks. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { AgentContext, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
+import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
 import { releasedPackage } from './releases.ts';
 
-let createReleased: typeof createMesh;
+const releases = new Map<string, typeof createMesh>();
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('bfe389bf'), 'dist/index.js'));
-  createReleased = (await import(/* @vite-ignore */ entry.href)).createMesh;
+  for (const commit of ['bfe389bf', '40d65591']) {
+    const entry = pathToFileURL(join(await releasedPackage(commit), 'dist/index.js'));
+    releases.set(commit, (await import(/* @vite-ignore */ entry.href)).createMesh);
+  }
 }, 900_000);
 
-async function released(options: MeshOptions): Promise<Mesh> {
-  const mesh = await createReleased({ mode: 'cluster', logger: quiet, ...options });
+async function released(options: MeshOptions, commit = '40d65591'): Promise<Mesh> {
+  const mesh = await (releases.get(commit) as typeof createMesh)({ mode: 'cluster', logger: quiet, ...options });
   onTestFinished(() => mesh.stop());
   return mesh;
 }
 
-it('an agent moves between the versions, and the disks of the release show which node stopped last', async () => {
+it('disks without a report of the supervisor show which node stopped last', async () => {
   const [early, late] = [{ dataDir: await directory() }, { dataDir: await directory() }];
-  let first = hostCounters(await released(early));
+  let first = hostCounters(await released(early, 'bfe389bf'));
   expect(await add(first)).toBe(1);
-  const present = hostCounters(await node({ bootstrap: [addressOf(first)] }));
-  await present.agents.move('counter/x', { to: present.id });
-  expect(await add(first)).toBe(2);
-  await present.stop();
-  expect(await add(first)).toBe(3);
-
-  let last = hostCounters(await released({ ...late, bootstrap: [addressOf(first)] }));
+  const last = hostCounters(await released({ ...late, bootstrap: [addressOf(first)] }, 'bfe389bf'));
   await meet(first, last);
   await last.agents.move('counter/x', { to: last.id });
   await first.stop();
-  expect(await add(last)).toBe(4);
+  expect(await add(last)).toBe(2);
   await last.stop();
 
   first = hostCounters(await node(early));
   await expect(add(first, 500)).rejects.toThrow('until it has heard from');
-  last = hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
-  expect(await add(first)).toBe(5);
+  hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
+  expect(await add(first)).toBe(3);
 });
 
-type Notes = { set(length: number): Promise<void>; length(): number };
+type Notes = { append(length: number): number };
 
-function hostNotes(mesh: Mesh): Mesh {
-  mesh.agents.define('notes', ({ state = '', save }: AgentContext<string>) => ({
-    set(length: number) {
-      state = 'x'.repeat(length);
-      return save(state);
-    },
-    length: () => state.length,
-  }));
-  return mesh;
-}
-
-it('states keep to the limit of the release until its last node has left', async () => {
-  const old = hostNotes(await released({}));
-  const present = hostNotes(await node({ bootstrap: [addressOf(old)] }));
-  const notes = await present.agents.start<Notes>('notes', { id: 'ada' });
-  await expect.poll(() => present.agents.plan('notes')[0]?.fitting).toBe(2);
-  await present.agents.move('ada', { to: present.id });
-  await expect(notes.set(20_000)).rejects.toThrow('earlier release');
-  await notes.set(16_000);
-  await present.agents.move('ada', { to: old.id });
-  expect(await notes.length()).toBe(16_000);
-  await old.stop();
-  await expect.poll(() => notes.set(20_000)).toBeUndefined();
-});
-
-it('a node of the release that joins later starts no agent whose state it cannot find', async () => {
-  const present = hostNotes(await node({}));
-  const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
-  const notesOf = ({ agents }: Mesh, key: string) => agents.get<Notes>('notes', key);
-  for (const key of keys) await notesOf(present, key).set(100_000);
-  for (const key of keys.slice(1)) await present.agents.stop(`notes/${key}`);
-  const old = hostNotes(await released({ bootstrap: [addressOf(present)] }));
-  await expect.poll(() => old.agents.plan('notes')[0]?.refusals.map(({ node }) => node)).toEqual([old.id]);
-  for (const key of keys) expect(await notesOf(old, key).length()).toBe(100_000);
-  await notesOf(old, 'a').set(200_000);
-  expect(present.agents.list().map(({ node }) => node)).toEqual(keys.map(() => present.id));
-  await present.stop();
-  await expect(notesOf(old, 'a').length(undefined, { timeoutMs: 1_000 })).rejects.toThrow('was not ready');
-});
-
-function hostTallies(mesh: Mesh, options: { readonly idleMs?: number }): Mesh {
-  const tally = ({ state = 0, save }: AgentContext<number>) => ({
-    async add() {
-      const sum = ++state;
-      await save(sum);
-      return sum;
+function hostNotes(mesh: Mesh, options: AgentKindOptions<string>): Mesh {
+  const notes = ({ state = '', save }: AgentContext<string>) => ({
+    async append(length: number) {
+      state += 'x'.repeat(length);
+      await save(state);
+      return state.length;
     },
   });
-  mesh.agents.define('tally', tally, options);
+  mesh.agents.define('notes', notes, options);
   return mesh;
 }
 
-const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x').add();
-const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
+const kinds: readonly AgentKindOptions<string>[] = [{}, { consistency: 'strong' }, { idleMs: 60_000 }];
 
-it('an agent of the release goes on under a host with idleMs, while the validator is of the release', async () => {
-  const validator = await released({ coordination: { validators: ['self'], durable: false } });
-  const old = hostTallies(await released({ bootstrap: [addressOf(validator)] }), {});
-  expect(await addTally(old)).toBe(1);
-  const present = hostTallies(await node({ bootstrap: [addressOf(validator)] }), { idleMs: 20 });
-  await expect.poll(() => old.agents.plan('tally')[0]?.fitting).toBe(2);
-  expect(await addTally(present)).toBe(2);
-  await old.stop();
-  expect([await addTally(present), await addTally(validator)]).toEqual([3, 4]);
-  expect(await present.call('tally/y', null, { method: 'add' })).toBe(1);
-});
-
-it('a caller of the release reaches an agent that has slept, which sleeps again when it has left', async () => {
-  const present = hostTallies(await node({ coordination: { validators: ['self'], durable: false } }), { idleMs: 20 });
-  expect(await addTally(present)).toBe(1);
-  await expect.poll(() => isAwake(present)).toBe(false);
-  const old = await released({ bootstrap: [addressOf(present)] });
-  await meet(present, old);
-  expect([await addTally(old), await addTally(present), await addTally(old)]).toEqual([2, 3, 4]);
-  await old.stop();
-  await expect.poll(() => isAwake(present)).toBe(false);
-  expect(await addTally(present)).toBe(5);
-});
-
-it('a strong agent keeps its state through an upgrade, and is fenced from its first save afterwards', async () => {
-  const host = (mesh: Mesh): Mesh => {
-    const counter = ({ state = 0, save }: AgentContext<number>) => ({
-      add: () => save(++state).then(() => state),
-    });
-    mesh.agents.define('counter', counter, { consistency: 'strong' });
-    return mesh;
-  };
-  const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
-  const old = host(await released({ bootstrap: [addressOf(validator)] }));
-  const present = await node({ bootstrap: [addressOf(validator)] });
-  await meet(old, present);
-  const ada = await present.agents.start<{ add(): number }>('counter', { id: 'ada' });
-  const archived = async () => (await Array.fromAsync(present.agents.saved())).map(({ id }) => id);
-  expect(await ada.add()).toBe(1);
-  host(present);
-  for (const [index, { id }] of [present, old, present].entries()) {
-    await present.agents.move('ada', { to: id });
-    expect(await ada.add()).toBe(index + 2);
+it.each(kinds)('an agent with %j moves between the versions with small and large states', async (options) => {
+  const old = hostNotes(await released({ coordination: { validators: ['self'], durable: false } }), options);
+  const notesAt = ({ agents }: Mesh) => agents.get<Notes>('notes', 'ada');
+  let length = await notesAt(old).append(1);
+  const present = hostNotes(await node({ bootstrap: [addressOf(old)] }), options);
+  for (const mesh of [old, present]) await expect.poll(() => mesh.agents.plan('notes')[0]?.fitting).toBe(2);
+  for (const more of [10, 100_000]) {
+    for (const host of [present, old]) {
+      await host.agents.move('notes/ada', { to: host.id });
+      length += more;
+      expect(await notesAt(host).append(more)).toBe(length);
+    }
   }
-  expect(await archived()).toEqual([]);
-  await old.stop();
-  await expect.poll(() => present.agents.plan('counter')[0]?.fitting).toBe(1);
-  expect([await ada.add(), await archived()]).toEqual([5, ['ada']]);
-  // The spec has an earlier state now, which a node of the release must not start from.
-  const late = host(await released({ bootstrap: [addressOf(validator)] }));
-  await expect.poll(() => late.agents.plan('counter')[0]?.refusals.map(({ node }) => node)).toContain(late.id);
-  host(validator);
-  await expect.poll(() => present.agents.plan('counter')[0]?.fitting).toBe(2);
+  await present.agents.move('notes/ada', { to: present.id });
   await present.stop();
-  expect(await late.call('ada', null, { method: 'add' })).toBe(6);
+  expect(await notesAt(old).append(0)).toBe(length);
 });

@@ -109,8 +109,7 @@ export class MeshAlarms {
   }
 
   async #deleteAll(prefix: string, options: OrderingOptions): Promise<boolean> {
-    // Format 5 has no alarms.
-    return (await this.#tools.client.isUpgraded(options)) && (await this.#schedules.deleteAll(prefix, options)) > 0;
+    return (await this.#schedules.deleteAll(prefix, options)) > 0;
   }
 }
 

@@ -25,9 +25,7 @@ export interface SleepingKind extends HostedKind {
   readonly idle: IdleWatch;
 }
 
-export interface HostParts
-  extends Omit<AwakeRunParts, 'makeRoom' | 'isWorking'>,
-    Pick<CoordinationTools, 'client' | 'suspects'> {
+export interface HostParts extends Omit<AwakeRunParts, 'makeRoom' | 'isWorking'>, Pick<CoordinationTools, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage'>;
   readonly records: Records;
@@ -171,9 +169,8 @@ export class Host {
   }
 
   async #take({ terms }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<HeldRecord | WakeAnswer> {
-    const { client, records } = this.#parts;
+    const { records } = this.#parts;
     try {
-      if (!client.isKnownUpgraded && !(await client.isUpgraded())) return { is: 'supervised' };
       const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: terms.merge };
       const taking = await records.take(id, terms.name, options);
       if (taking.outcome === 'taken') return taking.record;

@@ -3,7 +3,8 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey, type KindHost, type KindHosts, kindOfKey } from '../supervision/kind-hosts.ts';
+import { isKindKey, kindOfKey } from '../supervision/entries.ts';
+import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
 
 /** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
 export function kindOfId(id: AgentId): string {
@@ -50,12 +51,9 @@ export class SleepingKinds {
     return this.#kinds.size > 0 && typeof id === 'string' && this.#kinds.has(kindOfId(id));
   }
 
-  /**
-   * Whether agents of the kind run without specs. A host that does not let them sleep needs a spec to run one, and a node
-   * of an earlier release takes an agent without one for somebody else's.
-   */
+  /** Whether agents of the kind run without specs. A host that does not let them sleep needs a spec to run one. */
   sleeps(kind: string): boolean {
-    return this.#kinds.has(kind) && this.hosts.earlier.size === 0 && this.hosts.of(kind).every(({ sleeps }) => sleeps);
+    return this.#kinds.has(kind) && this.hosts.of(kind).every(({ sleeps }) => sleeps);
   }
 
   wakesAt(node: NodeId, kind: string): boolean {

@@ -56,8 +56,7 @@ export class Orphans {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const { self, clock, client, records, kinds, supervised } = this.#parts;
-    if (!(await client.isUpgraded({ signal }))) return;
+    const { self, clock, records, kinds, supervised } = this.#parts;
     const hosts = kinds.hosts.of(this.#kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
     const seen = new Map<AgentId, number>();
     let isEarly = false;

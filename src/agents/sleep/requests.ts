@@ -32,8 +32,6 @@ export const wakeAnswer = v.variant('is', [
   v.object({ is: v.literal('elsewhere'), node }),
   /** This host cannot wake it now. Another one may. */
   v.object({ is: v.literal('refused'), why: v.string() }),
-  /** The validators keep no records yet, so it needs a spec. */
-  v.object({ is: v.literal('supervised') }),
   v.object({ is: v.literal('absent') }),
   v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),
 ]);

@@ -27,13 +27,14 @@ import { Census, type CensusParts, isCrowded } from './census.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
-import { Orphans } from './orphans.ts';
+import { Orphans, type OrphansParts } from './orphans.ts';
 import { findRequest, hostId, kindRequest, sleepRequest, wakeRequest } from './requests.ts';
 import { hasQuorum, MeshWaker, type WakerParts, type Wish } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'client' | 'suspects' | 'records' | 'onFailed' | 'onError'>,
+  extends Pick<HostParts, 'clock' | 'suspects' | 'records' | 'onFailed' | 'onError'>,
     Pick<WakerParts, 'status' | 'supervised'>,
+    Pick<OrphansParts, 'client'>,
     Pick<CensusParts, 'membership'> {
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
@@ -113,7 +114,7 @@ export class Sleep {
 
   /** Returns a kind whose runs, under the supervisor or not, end when they are idle. */
   kindOf(terms: KindTerms, idleMs: number, make: Make, plain: (run: RunContext) => PlainContext): SleepingKind {
-    const { clock, messaging, client } = this.#parts;
+    const { clock, messaging } = this.#parts;
     const idle = new IdleWatch(clock, idleMs);
     const parts = { clock, progressOf: (id: AgentId) => messaging.progressOf(id) };
     const factory = async (run: RunContext) => {
@@ -122,8 +123,7 @@ export class Sleep {
       // A child or a member of a team lives as long as what it belongs to.
       if (kindOfId(id) !== terms.name) return make(context);
       const sleep = (): void => {
-        if (this.#host.runOf(id) === undefined && !(this.kinds.sleeps(terms.name) && client.isKnownUpgraded)) return;
-        run.done();
+        if (this.#host.runOf(id) !== undefined || this.kinds.sleeps(terms.name)) run.done();
       };
       const activity: Activity = new Activity(parts, id, idleMs, sleep);
       const handler = await make({
@@ -251,8 +251,7 @@ export class Sleep {
 
   /** Deletes an agent that was stopped. Resolves with false if it had no record. */
   async delete(id: AgentId, options: OrderingOptions): Promise<boolean> {
-    const { client, records } = this.#parts;
-    const hadRecord = (await client.isUpgraded(options)) && (await records.delete(id, options));
+    const hadRecord = await this.#parts.records.delete(id, options);
     // It may have woken in between, with the state that is deleted now.
     await this.stopIfRegistered(id, options);
     return hadRecord;
@@ -302,9 +301,8 @@ export class Sleep {
   }
 
   async #holderOf(id: AgentId, options: OrderingOptions): Promise<NodeId | undefined> {
-    const { registry, records, client } = this.#parts;
+    const { registry, records } = this.#parts;
     // The registry may not show a wake yet.
-    const node = registry.lookup(id)?.node;
-    return node ?? ((await client.isUpgraded(options)) ? (await records.get(id, options))?.node : undefined);
+    return registry.lookup(id)?.node ?? (await records.get(id, options))?.node;
   }
 }

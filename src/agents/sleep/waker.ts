@@ -113,7 +113,6 @@ export class MeshWaker implements Waker {
       next = undefined;
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
-      if (answer.is === 'supervised') return this.#supervise(request, search);
       if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {

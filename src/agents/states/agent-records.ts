@@ -75,14 +75,6 @@ export class AgentRecords implements Records {
     return { outcome: 'taken', record };
   }
 
-  /** Returns false while the validators are in format 5. Waits for a quorum until the timeout. */
-  async areKept(options: OrderingOptions): Promise<boolean> {
-    const { client } = this.#tools;
-    return (
-      client.isKnownUpgraded || client.retry((within) => client.isUpgraded(within), { ...options, retryUnsent: true })
-    );
-  }
-
   /** Like `take`, but leaves the saves to the caller. */
   hold(wanted: Wanted, options: OrderingOptions): Promise<Holding> {
     let record: RecordHold | undefined;

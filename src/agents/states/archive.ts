@@ -12,7 +12,7 @@ import type { OrderingStatus } from '../../protocols/coordination/coordination.t
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { SavedAgent } from '../agents.ts';
 import { type ArchivedSave, filterSchema, pageSchema, savesSchema, sizeOf } from './commands.ts';
-import { IdFilter, kindMark } from './id-filter.ts';
+import { IdFilter } from './id-filter.ts';
 import { includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { OwnStore } from './own-store.ts';
 
@@ -104,11 +104,6 @@ export class Archive {
     return versions.some(([, version]) => typeof version === 'number' && version > this.#version);
   }
 
-  /** Returns whether the archive is known to have states of this kind. */
-  hasKind(kind: string): boolean {
-    return this.#filter.has(kindMark(kind));
-  }
-
   /** Notes that the archive has a state of this agent. */
   note(id: AgentId): void {
     if (this.#filter.add(id)) this.#isUnwritten = true;
@@ -138,9 +133,8 @@ export class Archive {
   read(id: AgentId): Promise<readonly ArchivedSave[] | undefined> {
     const { client } = this.#parts;
     return this.#ask(async (signal) => {
-      const options = { signal, timeoutMs: readMs };
-      const answer = (await client.isUpgraded(options)) && (await client.query({ kind: 'states.get', id }, options));
-      const saves = answer === false ? [] : parseReply(savesSchema, unwrap(answer));
+      const answer = await client.query({ kind: 'states.get', id }, { signal, timeoutMs: readMs });
+      const saves = parseReply(savesSchema, unwrap(answer));
       keepNewest(this.#known, id, saves.map(knownOf), maxKnown);
       return saves;
     });
@@ -234,8 +228,7 @@ export class Archive {
     await this.#restored;
     // Another group counts its versions anew.
     const query = { kind: 'states.filter', version: isBack ? 0 : this.#version };
-    const answer = (await client.isUpgraded(options)) && (await client.query(query, options));
-    const { version, bytes } = parseReply(filterSchema, answer === false ? { version: 0 } : unwrap(answer));
+    const { version, bytes } = parseReply(filterSchema, unwrap(await client.query(query, options)));
     this.#refreshAt = clock.now() + refreshMs;
     this.#isStalled = false;
     this.#hasRefreshed = true;

@@ -2,7 +2,6 @@
 import { decodeLarge, decodeValue, encodeInOrder } from '../../base/encoding/codec.ts';
 import { isExtended } from '../../base/encoding/extensions.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 
 const field = 'quorate.encoded';
@@ -13,7 +12,7 @@ export function inlineOf(bytes: Uint8Array): Value {
   return plain.ok ? plain.value : { [field]: bytes };
 }
 
-/** Returns the bytes of a value that has stayed encoded. An earlier release would take it for the value itself. */
+/** Returns the bytes of a value that has stayed encoded. */
 export function extendedIn(inline: Value): Uint8Array | undefined {
   const bytes = (inline as { readonly [field]?: Value } | null | undefined)?.[field];
   return bytes instanceof Uint8Array && isExtended(bytes) ? bytes : undefined;
@@ -27,10 +26,3 @@ export function valueOfInline(inline: Value): Value {
   const read = bytes && decodeLarge(bytes);
   return read?.ok ? read.value : (copyPayload(inline) as Value);
 }
-
-export const notForEarlier = (subject: string): QuorateError =>
-  new QuorateError(
-    'UNSUPPORTED_VALUE',
-    `${subject} holds an Error, half a surrogate pair or a field named __proto__, which the nodes of an earlier release in this mesh cannot read. Upgrade them; 'quorate members' shows their versions.`,
-    { reason: 'not-upgraded' },
-  );

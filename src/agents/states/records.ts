@@ -72,7 +72,7 @@ export interface RecordListOptions extends OrderingOptions {
   readonly after?: AgentId | undefined;
 }
 
-/** All methods reject as commands do, and with `WRONG_VERSION` while the validators are in format 5. */
+/** All methods reject as commands do. */
 export interface Records {
   /**
    * Takes a record in one commit. Rejects with `ALREADY_REGISTERED` if the id has another kind, and with

@@ -60,13 +60,7 @@ export class Archiver {
     const newest = this.#specs.newest(id);
     if (newest === undefined) return true;
     const own = newest.isOwnNeeded ? this.#specs.own(id) : undefined;
-    const isOwnSafe = own === undefined || this.#archive.has(id, own) || this.#isLeftOut(id, own);
-    return isOwnSafe && (newest.spec.archivedAt === newest.spec.savedAt || this.#isLeftOut(id, newest.spec));
-  }
-
-  /** A node of an earlier release would start an archived agent empty, so nothing enters the archive beside one. */
-  #isLeftOut(id: AgentId, { stored }: Saved): boolean {
-    return !this.#specs.mayStore && stored === undefined && !this.#archive.mayHave(id);
+    return (own === undefined || this.#archive.has(id, own)) && newest.spec.archivedAt === newest.spec.savedAt;
   }
 
   /** Does in the background what the agent needs. */
@@ -172,7 +166,7 @@ export class Archiver {
   #mayMark(id: AgentId): boolean {
     const { author, spec } = this.#specs.newest(id) ?? {};
     if (author !== this.#specs.self || spec?.ending === undefined || spec.archivedAt === spec.savedAt) return false;
-    return !this.#isLeftOut(id, spec) && this.#unarchived(id).length === 0;
+    return this.#unarchived(id).length === 0;
   }
 
   /** Returns the saves that this node must bring to the archive. */
@@ -190,7 +184,7 @@ export class Archiver {
     }
     return [own, ...(isAuthor ? rivals.map((rival) => rival.spec) : [])].filter((each) => {
       const isMoot = each.state === undefined && each.stored === undefined && !this.#archive.exists;
-      return !(isMoot || each.archivedAt === each.savedAt || this.#archive.has(id, each) || this.#isLeftOut(id, each));
+      return !(isMoot || each.archivedAt === each.savedAt || this.#archive.has(id, each));
     });
   }
 

@@ -80,7 +80,7 @@ export class Endings {
         ? [{ id, spec: current.spec, ending }]
         : [],
     );
-    if (own.length <= maxEndings || !this.#specs.mayStore) return;
+    if (own.length <= maxEndings) return;
     for (const { id, spec, ending } of own.sort((a, b) => a.spec.at - b.spec.at).slice(0, -maxEndings)) {
       const isSpread = ending.archivedAt === spec.archivedAt && now - ending.changedAt >= spreadMs;
       if (isSpread && !this.#specs.isPublishedWithoutEnding(id)) this.#forget(id, spec);
@@ -91,7 +91,7 @@ export class Endings {
   #isWithdrawn(id: AgentId, newest: WrittenSpec): boolean {
     const { author, spec } = newest;
     if (spec.archivedAt !== spec.savedAt || this.#specs.isWritten(id, newest)) return false;
-    return this.#specs.mayStore && this.#parts.resumption.phaseOf(author) === 'current' && this.#specs.isLive(author);
+    return this.#parts.resumption.phaseOf(author) === 'current' && this.#specs.isLive(author);
   }
 
   #forget(id: AgentId, spec: Spec): void {

@@ -60,17 +60,15 @@ export class Keeper {
     agent.homeless ??= { since: clock.now() };
     const turn = Math.floor((clock.now() - Math.max(agent.homeless.since, this.#turnsSince)) / turnMs);
     const hosts = specs.hosts.of(spec.kind).map(({ node }) => node);
-    const holder = this.#holderOf(agent.id, spec, hosts);
+    const holder = this.#holderOf(agent.id, spec);
     return keeperOf(agent.id, { hosts, live: entries.nodes(), lost: spec.host, holder, turn }) === entries.self;
   }
 
   /** Returns the live node that holds the spec, and can choose the next host of an agent that has run. */
-  #holderOf(id: AgentId, spec: Spec, hosts: readonly NodeId[]): NodeId | undefined {
+  #holderOf(id: AgentId, spec: Spec): NodeId | undefined {
     const { resumption, specs } = this.#parts;
     // Several callers can ask for a start or a move at the same moment.
     if (!spec.hasWorked || spec.next !== undefined || spec.ending !== undefined) return undefined;
-    // Earlier versions know no holders.
-    if (hosts.some((node) => resumption.phaseOf(node) === undefined)) return undefined;
     const stays = (node: NodeId): boolean => ![undefined, 'stopping', 'stopped'].includes(resumption.phaseOf(node));
     const publishers = specs.publishersOf(id, spec);
     // A live host runs the agent as soon as it defines the kind, so no other node may take the agent from it.

@@ -6,17 +6,8 @@ import type { Value } from '../../base/value.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { PlacementRules } from '../placement/placement.ts';
+import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
 import { placementRules } from './kind-options.ts';
-import { parseOnce } from './parse-once.ts';
-
-const kindPrefix = 'kind ';
-/** Begins the kind and the id of a fence (`earlier-release.ts`). Only nodes of earlier releases take it for an agent. */
-export const fencePrefix = 'quorate.fence\t';
-/** The key of a node's `Report` in the store `entries`. */
-export const reportKey = 'supervisor';
-
-export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
-export const kindOfKey = (key: string): string => key.slice(kindPrefix.length);
 
 /** A live node that can run agents of a kind. */
 export interface KindHost {
@@ -43,51 +34,28 @@ export class KindHosts {
 
   /** The keys of the kinds that live nodes host. */
   readonly #keys: Set<string>;
-  /** A cache of `earlier`. */
-  #earlier: ReadonlySet<NodeId> | undefined;
 
   constructor(entries: SharedEntries) {
     this.#entries = entries;
     this.#keys = new Set(Iterator.from(entries.keys()).filter(isKindKey));
     entries.onAnyKey((key) => {
-      if (key === reportKey || isKindKey(key)) this.#earlier = undefined;
       if (!isKindKey(key)) return;
-      this.#hostsByKind.delete(key.slice(kindPrefix.length));
+      this.#hostsByKind.delete(kindOfKey(key));
       if (entries.of(key).size > 0) this.#keys.add(key);
       else this.#keys.delete(key);
-    });
-    entries.onNodes(() => {
-      this.#earlier = undefined;
     });
     this.#readKind = parseOnce(readKind, () => entries.countMalformed());
   }
 
   /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
-    for (const key of this.#keys)
-      if (!key.startsWith(fencePrefix, kindPrefix.length)) yield key.slice(kindPrefix.length);
-  }
-
-  /** The nodes that supervise agents with a release that reads states only from specs. They may be cut off. */
-  get earlier(): ReadonlySet<NodeId> {
-    this.#earlier ??= this.#findEarlier();
-    return this.#earlier;
+    for (const key of this.#keys) if (!isPlaceholder(key)) yield kindOfKey(key);
   }
 
   /** Returns the other live nodes that keep values which specs name by reference. */
   storers(): NodeId[] {
     const entries = this.#entries;
-    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self && !this.earlier.has(node));
-  }
-
-  #findEarlier(): ReadonlySet<NodeId> {
-    const entries = this.#entries;
-    const silent = [...entries.hiddenOf(reportKey)].filter(([node]) => entries.standing(node) === 'silent');
-    const reports = new Map([...entries.of(reportKey), ...silent]);
-    // The first release wrote no reports.
-    const hosts = [...this.kinds()].flatMap((kind) => [...this.#hosts(kind).keys()]);
-    const isEarlier = (node: NodeId): boolean => node !== entries.self && !v.is(readsStored, reports.get(node));
-    return new Set([...reports.keys(), ...hosts].filter(isEarlier));
+    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self);
   }
 
   of(kind: string): readonly KindHost[] {
@@ -102,7 +70,7 @@ export class KindHosts {
     let hosts = this.#hostsByKind.get(kind);
     if (hosts === undefined) {
       hosts = new Map();
-      for (const [node, value] of this.#entries.of(kindPrefix + kind)) {
+      for (const [node, value] of this.#entries.of(kindKey(kind))) {
         const read = this.#readKind(value);
         if (read !== undefined) hosts.set(node, { node, ...read });
       }
@@ -117,15 +85,14 @@ export class KindHosts {
     // A function cannot be replicated, so nodes that do not host the kind place agents without it.
     const { strategy, ...others } = rules;
     const published = typeof strategy === 'string' ? { ...others, strategy } : others;
-    this.#entries.set(kindPrefix + kind, { ...facts, rules: published as Value });
+    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value });
   }
 
   withdraw(kind: string): void {
-    this.#entries.delete(kindPrefix + kind);
+    this.#entries.delete(kindKey(kind));
   }
 }
 
-const readsStored = v.object({ readsStored: v.literal(true) });
 const kindSchema = v.object({
   isLeaving: v.boolean(),
   isMeasured: v.boolean(),

@@ -14,9 +14,9 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { accuseKey, parseSelf, selfKey } from '../../protocols/membership/entries.ts';
+import { parseSelf, selfKey } from '../../protocols/membership/entries.ts';
 import type { MemberInfo } from '../../protocols/membership/membership.ts';
-import { isKindKey, reportKey } from './kind-hosts.ts';
+import { reportKey } from './entries.ts';
 
 /** The most nodes that a report names. It keeps the entry small. */
 export const maxAwaited = 100;
@@ -47,8 +47,6 @@ const reportSchema = v.object({
   /** It has a disk, so it can come back. */
   isKept: v.boolean(),
   isHybrid: v.boolean(),
-  /** It reads the states that specs name by reference, and those of the archive. Earlier releases do not. */
-  readsStored: v.optional(v.boolean(), false),
 });
 
 /** A node that outlived another one. A new node with its name or its addresses has replaced it. */
@@ -84,13 +82,17 @@ export const replaces = (fresh: Survivor, { name, place }: Survivor): boolean =>
   (name !== undefined && name === fresh.name) || (place !== undefined && place === fresh.place);
 
 /** Returns the entries of an author's last run that a disk holds. */
-function entriesOf(feeds: readonly FormerFeed[], author: NodeId, store: FormerFeed['store']): FormerFeed['entries'] {
+export function entriesOf(
+  feeds: readonly FormerFeed[],
+  author: NodeId,
+  store: FormerFeed['store'],
+): FormerFeed['entries'] {
   const own = feeds.filter((feed) => feed.author === author);
   const epoch = Math.max(...own.map((feed) => feed.epoch));
   return own.findLast((feed) => feed.epoch === epoch && feed.store === store)?.entries ?? new Map();
 }
 
-function membersIn(feeds: readonly FormerFeed[]): readonly (Described & { readonly left: boolean })[] {
+export function membersIn(feeds: readonly FormerFeed[]): readonly (Described & { readonly left: boolean })[] {
   return [...new Set(feeds.map(({ author }) => author))].flatMap((id) => {
     const said = parseSelf(id, entriesOf(feeds, id, 'members').get(selfKey));
     return said === undefined ? [] : [{ id, left: said.left, ...said.info }];
@@ -104,22 +106,12 @@ export function keptIn(feeds: readonly FormerFeed[], nodes: ReadonlySet<NodeId>)
   return members.filter(({ id }) => nodes.has(id) && isKept(id)).map((member) => survivorOf(member, members));
 }
 
-/** Reads how the last run of `node` ended, from the feeds on its disk. */
-export function lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun {
+/** Reads how the last run of `node` ended, from the feeds on its disk. Returns undefined if they have no report. */
+export function lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun | undefined {
   const report = readReport(entriesOf(feeds, node, 'entries').get(reportKey));
-  if (report !== undefined) {
-    const { phase, awaits, isNew } = report;
-    return { awaits, isNew, hasCrashed: phase === 'current' || phase === 'stopping' };
-  }
-  // An earlier version wrote no report. Its members and their kinds show which nodes outlived it.
-  const members = membersIn(feeds);
-  const own = members.find(({ id }) => id === node);
-  const accused = entriesOf(feeds, node, 'members');
-  const survivors = members.filter(
-    ({ id, left }) => !left && !accused.has(accuseKey(id)) && entriesOf(feeds, id, 'entries').keys().some(isKindKey),
-  );
-  const awaits = own?.left === true ? keptIn(feeds, new Set(survivors.map(({ id }) => id))) : [];
-  return { awaits: joined([], awaits), isNew: own === undefined, hasCrashed: own?.left === false };
+  if (report === undefined) return undefined;
+  const { phase, awaits, isNew } = report;
+  return { awaits, isNew, hasCrashed: phase === 'current' || phase === 'stopping' };
 }
 
 /** Returns both lists as one that fits into a report. */

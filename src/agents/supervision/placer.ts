@@ -14,7 +14,6 @@ import type {
 } from '../placement/placement.ts';
 import { plan } from '../placement/plan.ts';
 import type { Tallies } from '../placement/tallies.ts';
-import type { Fences } from './earlier-release.ts';
 import type { HostedKind } from './kind-options.ts';
 import { beganMs } from './known-agents.ts';
 import type { Spec } from './spec.ts';
@@ -36,7 +35,6 @@ export class Placer {
   readonly #membership: Pick<Membership, 'get'>;
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
-  readonly #fences: Pick<Fences, 'bars'>;
 
   /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
   constructor(
@@ -44,9 +42,7 @@ export class Placer {
     membership: Pick<Membership, 'get'>,
     clock: Pick<Clock, 'wallNow'>,
     kinds: ReadonlyMap<string, HostedKind>,
-    fences: Pick<Fences, 'bars'>,
   ) {
-    this.#fences = fences;
     this.#kinds = kinds;
     this.#clock = clock;
     this.#specs = specs;
@@ -106,7 +102,7 @@ export class Placer {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
     for (const kind of kinds) {
       for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
-        if ((only ?? node) !== node || this.#fences.bars(node, kind)) continue;
+        if ((only ?? node) !== node) continue;
         const known = nodes.get(node);
         const member = this.#membership.get(node);
         if (known !== undefined) known.kinds.push(kind);

@@ -8,7 +8,7 @@ import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Member, Membership } from '../../protocols/membership/membership.ts';
 import { isLive } from '../../protocols/sharing/living-feeds.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey, reportKey } from './kind-hosts.ts';
+import { isKindKey, parseOnce, reportEntry, reportKey } from './entries.ts';
 import {
   joined,
   keptIn,
@@ -23,7 +23,6 @@ import {
   type Survivor,
   survivorOf,
 } from './last-run.ts';
-import { parseOnce } from './parse-once.ts';
 
 export interface Resumption {
   /** Why this node runs no agents yet, and what to do. Undefined once it has the latest states. */
@@ -43,7 +42,7 @@ export interface Resumption {
   /** Announces that this node is giving up its agents. */
   leave(): void;
   onCurrent(listener: () => void): () => void;
-  /** Returns the phase of a live node; undefined if it runs a version without phases. */
+  /** Returns the phase of a live node; undefined if it supervises no agents. */
   phaseOf(node: NodeId): Report['phase'] | undefined;
 }
 
@@ -65,6 +64,8 @@ export interface ResumptionParts extends Pick<Report, 'isKept' | 'isHybrid'> {
   readonly entries: SharedEntries;
   readonly membership: Pick<Membership, 'get' | 'members'>;
   readonly former: readonly FormerFeed[];
+  /** Stands in for `lastRunOf` if a disk has no report. */
+  readonly inferLastRun: (node: NodeId, feeds: readonly FormerFeed[]) => LastRun;
   /** The length of the bootstrap list. */
   readonly listed: number;
   /** Whether most addresses of that list have answered, or a quorum of validators has. */
@@ -105,10 +106,10 @@ export class MeshResumption implements Resumption {
     this.#parts = parts;
     this.#events = new Emitter((error) => onError(error, 'resuming agents'));
     this.#read = parseOnce(readReport, () => entries.countMalformed());
-    this.#lastRun = lastRunOf(entries.self, former);
+    this.#lastRun = this.#lastRunOf(entries.self, former);
     const { awaits, isNew } = this.#lastRun;
     const isSeeking = isNew && listed > 0 && !isHybrid;
-    this.#report = { phase: 'starting', awaits, isNew, isSeeking, isKept, isHybrid, readsStored: true };
+    this.#report = { phase: 'starting', awaits, isNew, isSeeking, isKept, isHybrid };
     this.#say({});
   }
 
@@ -138,7 +139,11 @@ export class MeshResumption implements Resumption {
 
   /** Lets the disks of these nodes stand in for them. Call it before `begin`. */
   readBeside(stopped: readonly StoppedNode[]): void {
-    this.#beside = stopped.map((node) => ({ ...node, ...lastRunOf(node.id, node.feeds) }));
+    this.#beside = stopped.map((node) => ({ ...node, ...this.#lastRunOf(node.id, node.feeds) }));
+  }
+
+  #lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun {
+    return lastRunOf(node, feeds) ?? this.#parts.inferLastRun(node, feeds);
   }
 
   begin(publish: () => ReadonlySet<NodeId>): void {
@@ -250,9 +255,7 @@ export class MeshResumption implements Resumption {
   #hasSource(): boolean {
     return this.#others().some((member) => {
       const report = this.#reportOf(member.id);
-      // A node without a report runs agents whatever this one does.
-      if (report === undefined) return this.#hostsKinds(member.id);
-      const isCurrent = report.phase === 'current' || report.phase === 'stopping';
+      const isCurrent = report?.phase === 'current' || report?.phase === 'stopping';
       return isCurrent && (!report.isHybrid || this.#isInOwnZone(member));
     });
   }
@@ -331,7 +334,7 @@ export class MeshResumption implements Resumption {
 
   #say(changes: Partial<Report>): void {
     this.#report = { ...this.#report, ...changes };
-    this.#parts.entries.set(reportKey, this.#report);
+    this.#parts.entries.set(reportKey, reportEntry(this.#report));
   }
 }
 

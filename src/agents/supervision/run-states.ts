@@ -1,7 +1,6 @@
 /** The states of the agents that run here: the one that a run starts from, its saves, and conflicts with other saves. */
 
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import { isExtended } from '../../base/encoding/extensions.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -9,7 +8,7 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
-import { encodeInline, inlineOf, notForEarlier, valueOfInline } from '../states/inline.ts';
+import { encodeInline, inlineOf, valueOfInline } from '../states/inline.ts';
 import {
   includes,
   isSameSave,
@@ -66,7 +65,7 @@ export class RunStates {
     this.#parts.states.archive.forget(run.id);
     let recorded: readonly Saved[] | undefined;
     const search = async (isAgain: boolean) => {
-      if (this.#records.isWanted(run)) recorded ??= await this.#records.take(run, signal);
+      if (run.token !== undefined) recorded ??= await this.#records.take(run, signal);
       return this.#search(run, first, isAgain, recorded);
     };
     for (let searches = 0; ; searches++) {
@@ -133,17 +132,11 @@ export class RunStates {
 
   /** As `AgentContext.save`. */
   async save(run: Run, state: Value): Promise<void> {
-    const bytes = this.#encode(run, run.saved, state);
-    if (this.#records.isWanted(run)) return run.saves.save(bytes, (latest) => this.#saveFenced(run, latest));
+    const bytes = encode(run, state);
+    const { record } = run;
+    if (record !== undefined) return run.saves.save(bytes, (latest) => this.#records.save(record, latest));
     if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length)) this.#saveInline(run, bytes);
     else await run.saves.save(bytes, (latest) => this.#saveEncoded(run, latest));
-    await this.#parts.settled({ gathers: true });
-  }
-
-  async #saveFenced(run: Run, bytes: Uint8Array): Promise<void> {
-    if (run.record === undefined) this.#specOf(run);
-    if (await this.#records.save(run, bytes)) return;
-    await this.#saveEncoded(run, bytes);
     await this.#parts.settled({ gathers: true });
   }
 
@@ -178,17 +171,6 @@ export class RunStates {
     if (spec !== undefined && (isEnding || (spec.term === term && spec.host === this.#parts.self))) return spec;
     const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
     throw new QuorateError('NOT_REGISTERED', text, { agent: id });
-  }
-
-  /** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`. */
-  #encode({ id }: AgentName, parent: Saved | undefined, state: Value): Uint8Array {
-    const bytes = encodeLarge(`The state of agent '${id}'`, state);
-    if (parent?.stored !== undefined || this.#specs.mayStore) return bytes;
-    if (this.#specs.newest(id)?.spec.isRecorded === true) return bytes;
-    if (isExtended(bytes)) throw notForEarlier(`The state of agent '${id}'`);
-    if (bytes.length <= maxStateBytes) return bytes;
-    const text = `The state of agent '${id}' takes ${bytes.length} bytes, and ${maxStateBytes} is the limit while nodes of an earlier release are in the mesh. Upgrade them; 'quorate members' shows their versions.`;
-    throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent: id, bytes: bytes.length, limit: maxStateBytes });
   }
 
   /**
@@ -233,7 +215,7 @@ export class RunStates {
     if (this.#merging.has(id)) return own;
     const agent = { id, kind: spec.kind };
     if (own.stored === undefined && other.stored === undefined) {
-      const merged = this.#merge(agent, merge, kept, valueOfInline(winner.state), valueOfInline(loser.state));
+      const merged = this.#merge(agent, merge, valueOfInline(winner.state), valueOfInline(loser.state));
       if (merged === undefined) return kept;
       if (merged.length <= maxStateBytes) return this.#specs.nextSave(id, spec, kept, inlineOf(merged));
     }
@@ -249,9 +231,9 @@ export class RunStates {
   }
 
   /** Returns undefined if `merge` throws, or its result cannot be saved. */
-  #merge(agent: AgentName, merge: Merge, kept: Saved, winner: Value, loser: Value): Uint8Array | undefined {
+  #merge(agent: AgentName, merge: Merge, winner: Value, loser: Value): Uint8Array | undefined {
     try {
-      return this.#encode(agent, kept, merge(winner, loser));
+      return encode(agent, merge(winner, loser));
     } catch (error) {
       this.#parts.onError(error, `merge of the kind '${agent.kind}'`);
       return undefined;
@@ -281,7 +263,7 @@ export class RunStates {
       if (now !== undefined && isSameSave(now, spec)) this.#continueWith(id, now, saved);
       lookAt(id);
     };
-    const merged = this.#merge(agent, merge, kept, first.value, second.value);
+    const merged = this.#merge(agent, merge, first.value, second.value);
     if (merged === undefined) return publish(kept);
     const saved = this.#specs.nextSave(id, spec, kept, undefined);
     if (merged.length <= maxStateBytes) publish({ ...saved, state: inlineOf(merged) });
@@ -291,3 +273,5 @@ export class RunStates {
 
 const sizeOf = ({ state, stored }: Saved): number =>
   stored?.bytes ?? (state === undefined ? 0 : encodeInline(state).length);
+
+const encode = ({ id }: AgentName, state: Value): Uint8Array => encodeLarge(`The state of agent '${id}'`, state);

@@ -10,12 +10,13 @@ import type { AgentId } from '../../base/value.ts';
 import type { LostEvent } from '../../protocols/registry/registry.ts';
 import type { Agents, FailedAgent } from '../agents.ts';
 import { includes } from '../states/lineage.ts';
+import { maxFailureBytes } from './entries.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { KnownAgent, KnownAgents } from './known-agents.ts';
 import type { Placed } from './placer.ts';
 import { grantEnded, Run, type RunTools } from './run.ts';
 import { RunStates, type RunStatesParts } from './run-states.ts';
-import { claimStamp, isFirstRunThere, maxFailureBytes, nextRun, over, type Spec } from './spec.ts';
+import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver' | 'records'> {

@@ -14,8 +14,7 @@ import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentStatus, Agents, StartOptions, StuckAgents } from '../agents.ts';
-import { extendedIn, inlineOf, notForEarlier } from '../states/inline.ts';
-import type { Fences } from './earlier-release.ts';
+import { inlineOf } from '../states/inline.ts';
 import type { Placer } from './placer.ts';
 import type { Spec } from './spec.ts';
 import type { Supervisor, SupervisorParts } from './supervisor.ts';
@@ -24,7 +23,6 @@ export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | '
   readonly registry: Pick<Registry, 'lookup'>;
   readonly supervisor: Supervisor;
   readonly placer: Placer;
-  readonly fences: Fences;
   /** Whether a message to this id wakes its agent. */
   readonly mayWake: (id: AgentId) => boolean;
   readonly isClaimOfWake: (claimedAt: number) => boolean;
@@ -41,13 +39,11 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
   readonly #parts: SupervisedAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
-  readonly #fences: Fences;
 
   constructor(parts: SupervisedAgentsParts) {
     this.#parts = parts;
     this.#supervisor = parts.supervisor;
     this.#placer = parts.placer;
-    this.#fences = parts.fences;
   }
 
   async start(kind: string, id: AgentId, options: StartOptions, wanted: Wanted): Promise<void> {
@@ -249,9 +245,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     const isOther = former === undefined ? record !== undefined && !hasWoken : former.kind !== kind;
     if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
     if (former === undefined || former.ending !== undefined) {
-      const subject = `The input of agent '${id}'`;
-      const input = inlineOf(encodeLarge(subject, wanted.input));
-      if (extendedIn(input) !== undefined && !this.#supervisor.specs.mayStore) throw notForEarlier(subject);
+      const input = inlineOf(encodeLarge(`The input of agent '${id}'`, wanted.input));
       // Only this node has its own round-trip times.
       const host = this.#placer.isNearest(kind) ? this.#placer.place([{ id, kind }])[0] : undefined;
       this.#supervisor.specs.create(id, former, { kind, host, ...wanted, input });
@@ -339,9 +333,6 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     if (this.#supervisor.specs.hosts.of(kind).length === 0) {
       const meant = didYouMean(kind, [...this.#supervisor.specs.hosts.kinds()]);
       return `no live node hosts the kind '${kind}'.${meant} Call agents.define('${kind}', …) in a process of this mesh.`;
-    }
-    if (this.#supervisor.specs.hosts.of(kind).every(({ node }) => this.#fences.bars(node, kind))) {
-      return `only nodes of an earlier release host the kind '${kind}', and they cannot read its saved states. Upgrade them.`;
     }
     if (error !== undefined) return `${withoutStop(error)}. ${more}`;
     if (host !== undefined && this.#supervisor.specs.hosts.has(host, kind))

@@ -18,11 +18,10 @@ import { Archiver } from './archiver.ts';
 import { Comeback, type ComebackParts } from './comeback.ts';
 import { decide, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
-import type { Fences } from './earlier-release.ts';
 import { Endings } from './endings.ts';
+import { agentOfKey, isKindKey } from './entries.ts';
 import { Holdings } from './holdings.ts';
 import { Keeper, type KeeperParts } from './keeper.ts';
-import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { Current, KnownAgent } from './known-agents.ts';
 import { Pacer } from './pacer.ts';
@@ -43,7 +42,6 @@ export interface SupervisorParts
   readonly settleMs: number;
   /** The free resources that this node announces are measured. */
   readonly isMeasured: boolean;
-  readonly fences: Fences;
 }
 
 /** Interval between rounds, which catch changes without an event (freed resources). Milliseconds. */
@@ -196,11 +194,9 @@ export class Supervisor {
   /** Until this node is current, a round would check nothing, and only delay the first real one. */
   #lookAgain(): void {
     if (this.#parts.resumption.isCurrent) this.#pacer.round();
-    else if (!this.#hasStopped) this.#upholdFences();
   }
 
   #beginRound(): void {
-    this.#upholdFences();
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
     const { agents } = this.specs;
     // A value outside the feeds may need more copies, as when the quorum is lost.
@@ -210,17 +206,12 @@ export class Supervisor {
     this.#look();
   }
 
-  #upholdFences(): void {
-    this.#guard('of nodes of an earlier release', () => this.#parts.fences.uphold());
-  }
-
   #onKey(key: string): void {
-    const id = this.specs.agentOf(key);
+    const id = agentOfKey(key);
     if (id !== undefined && !this.#hasStopped) this.#onSpec(id);
     if (id !== undefined) this.waiters.wake(id);
     if (!isKindKey(key) || this.#hasStopped) return;
     this.#keeper.restartTurns();
-    this.#upholdFences();
     this.lookAtAll();
   }
 
@@ -282,7 +273,6 @@ export class Supervisor {
     this.specs.agents.unsettle(id);
     this.archiver.look(id);
     this.#holdings.look(id);
-    this.#parts.fences.note(spec);
     this.#noteWaiting(agent, spec, isHosted);
     if (this.#comeback.awaits(agent, newest, isHosted)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.

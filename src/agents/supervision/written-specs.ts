@@ -8,11 +8,10 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { descend, includes, isSameSave, maxStateBytes, type Saved, savedOf } from '../states/lineage.ts';
-import { roomBesideCopies, withoutOldStates } from './earlier-release.ts';
+import { agentOfKey, parseOnce, readSpec, specEntry, specKey } from './entries.ts';
 import { bytesOf, FeedRoom, hasShrunk, type KeepValue, shrunk, tinyBytes } from './feed-room.ts';
-import { fencePrefix, KindHosts } from './kind-hosts.ts';
+import { KindHosts } from './kind-hosts.ts';
 import { type Current, KnownAgents } from './known-agents.ts';
-import { parseOnce } from './parse-once.ts';
 import {
   type Ending,
   freshSpec,
@@ -25,15 +24,12 @@ import {
   nextRun,
   ofLatestAgent,
   over,
-  readSpec,
   type Spec,
   saveClaim,
-  specEntry,
   type WantedSpec,
   type WrittenSpec,
 } from './spec.ts';
 
-const agentPrefix = 'agent ';
 /** Another node's spec is ignored while its `born` is further in the future than this. Milliseconds. */
 const furthestAheadMs = 24 * 60 * 60_000;
 
@@ -51,7 +47,7 @@ export class WrittenSpecs {
   constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock, keep: KeepValue) {
     this.#keep = keep;
     this.#room = new FeedRoom(entries, clock, (id) => {
-      this.#entries.set(agentPrefix + id, specEntry(shrunk(this.own(id) as Spec, keep)));
+      this.#entries.set(specKey(id), specEntry(shrunk(this.own(id) as Spec, keep)));
     });
     this.#hlc = hlc;
     this.#clock = clock;
@@ -64,7 +60,7 @@ export class WrittenSpecs {
       () => entries.countMalformed(),
     );
     const read = (key: string): void => {
-      const id = this.agentOf(key);
+      const id = agentOfKey(key);
       if (id !== undefined) this.#select(id);
     };
     for (const key of [...entries.keys(), ...entries.hiddenKeys()]) read(key);
@@ -81,11 +77,6 @@ export class WrittenSpecs {
     return this.#epoch;
   }
 
-  /** Whether states may leave the feeds. Not while a node is there that would not find them. */
-  get mayStore(): boolean {
-    return this.hosts.earlier.size === 0;
-  }
-
   now(): number {
     return this.#hlc.now();
   }
@@ -94,24 +85,13 @@ export class WrittenSpecs {
     return this.#entries.standing(node) === 'live';
   }
 
-  keyOf(id: AgentId): string {
-    return agentPrefix + id;
-  }
-
-  /** Returns the id of the agent whose spec has this key. */
-  agentOf(key: string): AgentId | undefined {
-    return key.startsWith(agentPrefix) && !key.startsWith(fencePrefix, agentPrefix.length)
-      ? key.slice(agentPrefix.length)
-      : undefined;
-  }
-
   ids(): readonly AgentId[] {
     return [...this.agents.all()].flatMap(({ id, current }) => (current === undefined ? [] : [id]));
   }
 
   /** Returns the specs that live nodes have written. */
   of(id: AgentId): readonly WrittenSpec[] {
-    return this.#specs(id, this.#entries.of(agentPrefix + id));
+    return this.#specs(id, this.#entries.of(specKey(id)));
   }
 
   /** Returns the live nodes that have written this spec, or a copy of it. */
@@ -181,7 +161,7 @@ export class WrittenSpecs {
 
   /** Returns the entries of live and lost nodes. */
   #entriesOf(id: AgentId): readonly (readonly [NodeId, Value])[] {
-    return [...this.#entries.of(agentPrefix + id), ...this.#entries.hiddenOf(agentPrefix + id)];
+    return [...this.#entries.of(specKey(id)), ...this.#entries.hiddenOf(specKey(id))];
   }
 
   #published(id: AgentId): readonly WrittenSpec[] {
@@ -199,7 +179,7 @@ export class WrittenSpecs {
     const written = new Map<AgentId, WrittenSpec[]>();
     for (const { author, store, entries } of feeds) {
       for (const [key, value] of store === 'entries' ? entries : []) {
-        const id = this.agentOf(key);
+        const id = agentOfKey(key);
         const specs = id === undefined ? [] : this.#specs(id, [[author, value]]);
         if (id !== undefined && specs.length > 0) written.set(id, [...(written.get(id) ?? []), ...specs]);
       }
@@ -228,7 +208,7 @@ export class WrittenSpecs {
 
   /** Returns whether the author of the spec is live and still publishes a spec of the agent. */
   isWritten(id: AgentId, { author }: WrittenSpec): boolean {
-    return this.#entries.of(agentPrefix + id).has(author);
+    return this.#entries.of(specKey(id)).has(author);
   }
 
   /** Returns whether a live or lost node has a spec without an ending. Such a node was away when the agent ended. */
@@ -250,7 +230,7 @@ export class WrittenSpecs {
   }
 
   own(id: AgentId): Spec | undefined {
-    const value = this.#entries.own(agentPrefix + id);
+    const value = this.#entries.own(specKey(id));
     return this.#readSpec(value);
   }
 
@@ -278,8 +258,7 @@ export class WrittenSpecs {
 
   /** Republishes another node's spec for nodes that join later, if there is room. */
   adopt(id: AgentId, spec: Spec): void {
-    const hasRoom = this.mayStore ? this.#room.make() : this.#entries.roomBytes >= roomBesideCopies;
-    if (hasRoom) this.#put(id, this.#keepingState(id, spec));
+    if (this.#room.make()) this.#put(id, this.#keepingState(id, spec));
   }
 
   /** Returns `spec`, but with the state of this node's spec if overwriting that would lose it. */
@@ -306,14 +285,13 @@ export class WrittenSpecs {
       this.#put(id, written, isSave);
     } catch (error) {
       if (!isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
-      if (!this.mayStore) for (const [other, bare] of withoutOldStates(this)) this.#put(other, bare);
-      this.#put(id, this.mayStore ? shrunk(written, this.#keep) : written, isSave);
+      this.#put(id, shrunk(written, this.#keep), isSave);
     }
   }
 
   /** Returns whether a new state of this size can be saved in its spec. */
   hasRoomFor(stateBytes: number): boolean {
-    return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || !this.mayStore || this.#room.make());
+    return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || this.#room.make());
   }
 
   /** Says in this node's spec of an ended agent that the archive has its state. */
@@ -332,7 +310,7 @@ export class WrittenSpecs {
 
   /** Writes the first spec of an agent. `former` is the last spec with that id, if any. Throws `LIMIT_EXCEEDED`. */
   create(id: AgentId, former: Spec | undefined, wanted: WantedSpec): void {
-    if (this.mayStore && this.own(id) === undefined && this.#room.isExhausted) {
+    if (this.own(id) === undefined && this.#room.isExhausted) {
       const text = `Agent '${id}' cannot start: this node lists too many agents that run, or that have ended while no validators could take their states. Start the validators or more nodes, or stop and delete agents.`;
       throw new QuorateError('LIMIT_EXCEEDED', text, { id });
     }
@@ -340,8 +318,8 @@ export class WrittenSpecs {
   }
 
   #put(id: AgentId, spec: Spec, isSave = false): void {
-    if (this.mayStore) this.#room.make();
-    this.#entries.set(agentPrefix + id, specEntry(spec));
+    this.#room.make();
+    this.#entries.set(specKey(id), specEntry(spec));
     const own = this.own(id);
     this.#room.note(id, own === undefined ? 0 : bytesOf(own), isSave);
   }
@@ -350,7 +328,7 @@ export class WrittenSpecs {
     const agent = this.agents.get(id);
     if (agent !== undefined) agent.lastSave = undefined;
     this.#room.note(id, 0);
-    this.#entries.delete(agentPrefix + id);
+    this.#entries.delete(specKey(id));
   }
 
   #counts(id: AgentId, { author, spec: { born } }: WrittenSpec): boolean {

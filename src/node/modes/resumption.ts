@@ -2,6 +2,7 @@
 
 import { MeshResumption } from '../../agents/supervision/resumption.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { inferLastRun } from '../../migrate/last-run.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { isValidator } from '../../protocols/pbft/group.ts';
 import type { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
@@ -31,6 +32,7 @@ export function resumptionOver<Custom>(
     membership,
     onError,
     former: journal?.former ?? [],
+    inferLastRun,
     isKept: journal !== undefined,
     isHybrid: options.mode === 'hybrid',
     listed: listed.size,

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/states/lineage.ts';
-import { isRival, readSpec, type Spec } from '../../../src/agents/supervision/spec.ts';
+import { readSpec } from '../../../src/agents/supervision/entries.ts';
+import { isRival, type Spec } from '../../../src/agents/supervision/spec.ts';
 import type { Value } from '../../../src/base/value.ts';
 
 const nothing: Saved = { state: undefined, savedAt: 0, lineage: undefined };

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { shortReference } from '../../../src/agents/states/own-store.ts';
+import { specKey } from '../../../src/agents/supervision/entries.ts';
 import { WrittenSpecs } from '../../../src/agents/supervision/written-specs.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { HybridClock } from '../../../src/base/runtime/hlc.ts';
@@ -11,7 +12,7 @@ it('keeps nothing of a spec that was replaced, or that had to make room', { tags
   const specs = new WrittenSpecs(entries, { wallNow: () => 1 }, new HybridClock(() => 1), shortReference);
   const setAndDelete = (id: string, at: number, parent?: string): void => {
     for (const value of [{ kind: 'k', at, parent }, undefined]) {
-      entries.apply([{ author, key: specs.keyOf(id), value }]);
+      entries.apply([{ author, key: specKey(id), value }]);
       specs.newest(id);
     }
   };
@@ -28,7 +29,20 @@ it('a spec without a first start counts at once, and not only when the agent is 
   const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
   const specs = new WrittenSpecs(entries, { wallNow: () => 1 }, new HybridClock(() => 1), shortReference);
   specs.create('ada', undefined, { kind: 'k', host: self });
-  entries.apply([{ author: liar, key: specs.keyOf('ada'), value: { kind: 'k', at: 1, term: 2 ** 25 } }]);
+  entries.apply([{ author: liar, key: specKey('ada'), value: { kind: 'k', at: 1, term: 2 ** 25 } }]);
   specs.end('ada', 'stopped');
   expect(specs.newest('ada')?.spec.ending).toBe('stopped');
+});
+
+it('takes the placeholders of release 40d65591 for no agent and no kind', () => {
+  const [self, author] = [createIdentity().id, createIdentity().id];
+  const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
+  const specs = new WrittenSpecs(entries, { wallNow: () => 1 }, new HybridClock(() => 1), shortReference);
+  for (const name of ['quorate.fence\tk', 'k']) {
+    entries.apply([
+      { author, key: `kind ${name}`, value: { isLeaving: true, isMeasured: false, rules: {} } },
+      { author, key: `agent ${name}`, value: { kind: name, at: 1 } },
+    ]);
+  }
+  expect([specs.ids(), [...specs.hosts.kinds()]]).toEqual([['k'], ['k']]);
 });
