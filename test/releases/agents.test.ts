@@ -10,7 +10,7 @@ import { releasedPackage } from './releases.ts';
 const releases = new Map<string, typeof createMesh>();
 
 beforeAll(async () => {
-  for (const commit of ['bfe389bf', '40d65591']) {
+  for (const commit of ['bfe389bf', '40d65591'] as const) {
     const entry = pathToFileURL(join(await releasedPackage(commit), 'dist/index.js'));
     releases.set(commit, (await import(/* @vite-ignore */ entry.href)).createMesh);
   }

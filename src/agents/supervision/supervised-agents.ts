@@ -124,7 +124,8 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     const isThere = (): boolean => {
       const now = this.#spec(id);
       const at = this.#parts.registry.lookup(id)?.node;
-      if (at === next) return true;
+      // The registration can arrive before the spec, from which the next move starts.
+      if (at === next) return now?.host !== host;
       if (now === undefined) throw new QuorateError('NOT_FOUND', `Agent '${id}' ended before it had moved.`, { id });
       // The agent left its host and was placed there again. Asking again would repeat that in a busy loop.
       const isBack = now.host === host && now.from !== spec.from && now.next === undefined;
