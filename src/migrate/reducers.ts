@@ -2,21 +2,31 @@
 import { isOnRows, type Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
 import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
+import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { convertJournal } from './format-5/journal/convert.ts';
 import { JournalReducer } from './format-5/journal/reducer.ts';
 import { convertMaps, MapReducer } from './format-5/maps.ts';
 import { convertTasks } from './format-5/tasks/convert.ts';
 import { TasksReducer } from './format-5/tasks/reducer.ts';
+import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
+import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 
 /** Returns the reducers that were in memory up to format 6, and are on rows since. */
-const inMemoryUpTo6 = (_today: Reducers): AnyReducer[] => [];
+const inMemoryUpTo6 = (_today: Reducers): AnyReducer[] => [
+  new MemoryGrantReducer(),
+  new MemoryNumberReducer(new CounterReducer()),
+  new MemoryNumberReducer(new SequenceReducer()),
+];
 
 const inMemoryUpTo5 = (): AnyReducer[] => [new JournalReducer(), new MapReducer(), new TasksReducer()];
 
 /** By the name of the reducer. */
 export const converters: Record<string, Converter> = {
+  counter: convertNumbers(new CounterReducer()),
+  grant: convertGrants,
   journal: convertJournal,
   map: convertMaps,
+  sequence: convertNumbers(new SequenceReducer()),
   tasks: convertTasks,
 };
 

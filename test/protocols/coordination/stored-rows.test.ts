@@ -10,13 +10,14 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeState, encodeState, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
+import { inFormat } from '../../../src/migrate/reducers.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/coordination/machine/machine.ts';
 import { allReducers, Known, Replica, type Step, steps } from './machine/everything.ts';
 
 const file = join(import.meta.dirname, 'stored-log/format-6.gz');
 
 const inFormat6 = () =>
-  new Replica(undefined, (tree) => new CoordinationMachine(allReducers(), undefined, { tree, format: 6 }));
+  new Replica(undefined, (tree) => new CoordinationMachine(inFormat(6, allReducers()), undefined, { tree, format: 6 }));
 
 function outcomeOf(commands: readonly Step[]) {
   const [replica, told] = [inFormat6(), createHash('sha256')];

@@ -34,6 +34,9 @@ export class RowMachine {
   #reducers: ReadonlyMap<string, readonly [AnyRowReducer, RowContext]> = new Map();
   /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
   #budget = { seq: -1, writes: 0 };
+  /** Where the tokens and events of the current transaction begin. */
+  #mark: ReturnType<Sequencer['mark']> = [0, 0];
+  #isQuotaWaived = false;
 
   constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer, format: number) {
     this.format = format;
@@ -93,6 +96,7 @@ export class RowMachine {
     const before = store.writes;
     const used = store.totals.bytes;
     let isRefused = false;
+    this.#isQuotaWaived = false;
     const answer = this.#attempt(() => {
       const [reducer, context] = this.#entry(name, client);
       const answer = reducer.apply(command, context);
@@ -100,7 +104,7 @@ export class RowMachine {
       for (const value of store.values.newlyUsed())
         this.#values.release(client, value, this.#entry(this.#values.name, client)[1]);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
-      if (store.totals.bytes <= used) return answer;
+      if (store.totals.bytes <= used || this.#isQuotaWaived) return answer;
       const limit = limitFor(reducer.quotaClassOf(command), store.totals, () =>
         bytesOfNode(store.reader, store.totals, client),
       );
@@ -118,6 +122,16 @@ export class RowMachine {
   readonly #forward: RowCommandContext['forward'] = (command, client) => {
     const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')), client);
     return reducer.apply(v.parse(schemaFor(reducer.commands, command.kind), command), context);
+  };
+
+  readonly #commit = (): void => {
+    if (!this.store.settle()) throw new Error('A reducer committed a reference to a value that does not exist.');
+    this.store.commit();
+    this.#mark = this.#sequencer.mark();
+  };
+
+  readonly #waiveQuota = (): void => {
+    this.#isQuotaWaived = true;
   };
 
   lose(node: NodeId, epoch: number): void {
@@ -163,11 +177,11 @@ export class RowMachine {
 
   /** Keeps what `work` did if it succeeds, and takes it back otherwise. */
   #attempt(work: () => Answer): Answer {
-    const mark = this.#sequencer.mark();
+    this.#mark = this.#sequencer.mark();
     const takeBack = (): void => {
       this.store.rollBack();
       this.#deadlines.reread();
-      this.#sequencer.returnTo(mark);
+      this.#sequencer.returnTo(this.#mark);
     };
     let answer: Answer;
     try {
@@ -189,10 +203,22 @@ export class RowMachine {
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
     const { time, validators } = this.#sequencer;
     const { worked, nextToken, emit, rows, schedule, unschedule } = entry[1];
-    const { format } = this;
-    const forward = this.#forward;
     // Without a spread, which costs as much as writing a row.
-    const context = { time, validators, format, worked, nextToken, emit, rows, schedule, unschedule, client, forward };
+    const context = {
+      time,
+      validators,
+      format: this.format,
+      worked,
+      nextToken,
+      emit,
+      rows,
+      schedule,
+      unschedule,
+      client,
+      forward: this.#forward,
+      commit: this.#commit,
+      waiveQuota: this.#waiveQuota,
+    };
     return [entry[0], context];
   }
 

@@ -42,6 +42,10 @@ export interface RowCommandContext extends RowContext {
    * `QuotaClass`. If it is refused, this command must be refused too: only that takes back what it wrote.
    */
   forward(command: { readonly kind: string }, client: NodeId): Answer;
+  /** Keeps what the command has done so far, even if it is refused afterwards. The quota does not check that part. */
+  commit(): void;
+  /** Gives the command the `QuotaClass` `end`, for a reducer that can tell so only from its rows. */
+  waiveQuota(): void;
 }
 
 /**

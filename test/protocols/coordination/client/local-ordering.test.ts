@@ -1,10 +1,9 @@
 import { expect, it } from 'vitest';
-import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { localNode } from '../local-tools.ts';
 
 it.each([-600_000, 600_000])('deadlines are kept when somebody sets the wall clock: by %i ms', async (ms) => {
-  const { tools, clock, ordering } = localNode([new GrantReducer()] as AnyReducer[]);
+  const { tools, clock, ordering } = localNode([new GrantReducer()]);
   const limits = { permits: 1, count: 1, leaseMs: 30_000, waitMs: 0 };
   const lock = { kind: 'grant.acquire', name: 'l', id: '0'.repeat(32), sort: 'lock', ...limits };
   const isHeld = async (): Promise<boolean> => {

@@ -4,7 +4,6 @@ import { isQuorateError } from '../../../../src/base/errors.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { defineGroup, encodeDefinition } from '../../../../src/protocols/coordination/group/definition.ts';
 import { GroupValidators } from '../../../../src/protocols/coordination/group/group-validators.ts';
-import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { FatalApplicationError } from '../../../../src/protocols/pbft/application.ts';
@@ -313,7 +312,7 @@ describe('a node that was away while all validators were replaced', () => {
 
 describe('a node that becomes a validator while a deadline is pending', () => {
   test('sees to it that it is kept', async () => {
-    const withGrants = (): AnyReducer[] => [new GrantReducer()] as AnyReducer[];
+    const withGrants = () => [new GrantReducer()];
     const group = new GroupWorld({ seed: 9, reducers: withGrants, validators: 1, f: 0, trustChanges: true });
     const [founder] = (await group.found()) as [GroupNode];
     const { world } = group;

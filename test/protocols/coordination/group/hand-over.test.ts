@@ -9,8 +9,8 @@ const value = (node: GroupNode, options = {}) =>
 
 /** A counter with a final result that validators sign. */
 class Certified extends CounterReducer {
-  settled(query: never) {
-    const answer = this.query(query);
+  settled(...asked: Parameters<CounterReducer['query']>) {
+    const answer = this.query(...asked);
     return answer.ok && answer.value === 1 ? 'one' : undefined;
   }
 }

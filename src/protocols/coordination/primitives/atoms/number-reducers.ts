@@ -1,94 +1,90 @@
 /** Sequences and counters: named numbers that always stay within the safe integers. */
 import * as v from 'valibot';
-import { byKey } from '../../../../base/collections/sorted.ts';
-import type { Value } from '../../../../base/value.ts';
-import { type Answer, type Context, done } from '../../machine/context.ts';
-import { maxThings } from '../../machine/limits.ts';
-import type { Reducer } from '../../machine/reducer.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type Answer, done } from '../../machine/context.ts';
+import type { QuotaClass, RowCommandContext, RowReducer } from '../../machine/row-reducer.ts';
+import { type Payer, type RowReader, type Rows, type Table, table } from '../../machine/rows.ts';
 import { integer, name, whole } from '../../machine/shapes.ts';
-import { refused, tooMany } from './refusals.ts';
+import { refused } from './refusals.ts';
 
 /** The most numbers that one call can reserve. */
 export const maxReserved = 2 ** 32;
 
-const next = v.strictObject({
-  kind: v.literal('sequence.next'),
-  name,
-  count: whole(1, maxReserved),
-});
+const next = v.strictObject({ kind: v.literal('sequence.next'), name, count: whole(1, maxReserved) });
 /** Queries the last number issued. */
 const last = v.strictObject({ kind: v.literal('sequence.last'), name });
 const add = v.strictObject({ kind: v.literal('counter.add'), name, amount: integer });
 const value = v.strictObject({ kind: v.literal('counter.value'), name });
 
-export type SequenceCommand = v.InferOutput<typeof next>;
-export type SequenceQuery = v.InferOutput<typeof last>;
-export type CounterCommand = v.InferOutput<typeof add>;
-export type CounterQuery = v.InferOutput<typeof value>;
+/** Work that frees space may count what it does. So the quota refuses a new name only beyond this many bytes of them. */
+const exemptBytes = 4 << 20;
+const nameBytes = table<[reducer: string], number>('numbers.bytes');
+export const bytesOfName = (key: string): number => Buffer.byteLength(key) + 16;
 
-const tableSchema = v.array(v.strictTuple([name, integer]));
+export type NumberCommand = v.InferOutput<typeof next | typeof add>;
+export type NumberQuery = v.InferOutput<typeof last | typeof value>;
 
-const bytesOf = (key: string): number => Buffer.byteLength(key) + 16;
+/** Saves the new number. A counter answers with it, and a sequence with the first number of the range. */
+export function addTo(before: number, command: NumberCommand, save: (sum: number) => void): Answer {
+  const isCounter = command.kind === 'counter.add';
+  const sum = before + (isCounter ? command.amount : command.count);
+  if (!Number.isSafeInteger(sum)) return refused('LIMIT_EXCEEDED', { name: command.name, reason: 'unsafe-integer' });
+  save(sum);
+  return done(isCounter ? sum : before + 1);
+}
 
-/** Numbers by name. Each subclass defines how its command changes a number. */
-class NumberTable {
-  readonly countsBytes = true;
-  readonly #numbers = new Map<string, number>();
-  #bytes = 0;
+export abstract class NumberReducer implements RowReducer<NumberCommand, NumberQuery> {
+  abstract readonly name: string;
+  abstract readonly commands: v.GenericSchema<unknown, NumberCommand>;
+  abstract readonly queries: v.GenericSchema<unknown, NumberQuery>;
+  protected abstract readonly numbers: Table<[name: string], number>;
 
-  query({ name: key }: { readonly kind: string; readonly name: string }): Answer {
-    return done(this.#numbers.get(key) ?? 0);
+  quotaClassOf(): QuotaClass {
+    return 'new';
   }
 
-  snapshot(): Value {
-    return [...this.#numbers].sort(byKey);
+  apply(command: NumberCommand, { rows, client, waiveQuota }: RowCommandContext): Answer {
+    const known = rows.get(this.numbers, [command.name]);
+    // Only a new name needs room. A number grows by eight bytes at most.
+    if (known !== undefined || this.countName(rows, command.name, client) <= exemptBytes) waiveQuota();
+    return addTo(known ?? 0, command, (sum) => this.put(rows, command.name, sum, client));
   }
 
-  restore(snapshot: Value): void {
-    const entries = v.parse(tableSchema, snapshot);
-    this.#numbers.clear();
-    this.#bytes = 0;
-    for (const [key, number] of entries) {
-      this.#numbers.set(key, number);
-      this.#bytes += bytesOf(key);
-    }
+  query(query: NumberQuery, rows: RowReader): Answer {
+    return done(rows.get(this.numbers, [query.name]) ?? 0);
   }
 
-  /** Answers with the sum. */
-  protected add(key: string, amount: number, { maxBytes }: Context): Answer {
-    const known = this.#numbers.get(key);
-    const more = known === undefined ? bytesOf(key) : 0;
-    if (more > 0 && (this.#numbers.size >= maxThings || this.#bytes + more > maxBytes)) {
-      return tooMany('numbers', maxThings);
-    }
-    const sum = (known ?? 0) + amount;
-    if (!Number.isSafeInteger(sum)) return refused('LIMIT_EXCEEDED', { name: key, reason: 'unsafe-integer' });
-    this.#numbers.set(key, sum);
-    this.#bytes += more;
-    return done(sum);
+  isBlank(rows: RowReader): boolean {
+    return rows.first(this.numbers, []) === undefined;
+  }
+
+  put(rows: Rows, key: string, number: number, node: NodeId): void {
+    rows.put(this.numbers, [key], number, this.#payer(node));
+  }
+
+  /** Returns the bytes of all names, with this new one. */
+  countName(rows: Rows, key: string, node: NodeId): number {
+    const bytes = (rows.get(nameBytes, [this.name]) ?? 0) + bytesOfName(key);
+    rows.put(nameBytes, [this.name], bytes, this.#payer(node));
+    return bytes;
+  }
+
+  /** All numbers of a node share one account, because an account takes more room than a number. */
+  #payer(node: NodeId): Payer {
+    return { node, name: this.name };
   }
 }
 
-export class SequenceReducer extends NumberTable implements Reducer<SequenceCommand, SequenceQuery> {
+export class SequenceReducer extends NumberReducer {
   readonly name = 'sequence';
-  readonly maxStateBytes = 4 << 20;
   readonly commands = next;
   readonly queries = last;
-
-  /** Answers with the first number of the range. */
-  apply(command: SequenceCommand, context: Context): Answer {
-    const added = this.add(command.name, command.count, context);
-    return added.ok ? done(Number(added.value) - command.count + 1) : added;
-  }
+  protected readonly numbers = table<[name: string], number>('sequence.last');
 }
 
-export class CounterReducer extends NumberTable implements Reducer<CounterCommand, CounterQuery> {
+export class CounterReducer extends NumberReducer {
   readonly name = 'counter';
-  readonly maxStateBytes = 4 << 20;
   readonly commands = add;
   readonly queries = value;
-
-  apply(command: CounterCommand, context: Context): Answer {
-    return this.add(command.name, command.amount, context);
-  }
+  protected readonly numbers = table<[name: string], number>('counter.value');
 }

@@ -16,11 +16,11 @@ import { type CoordinationTools, newId } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import {
   type AcquireCommand,
+  type GrantStatus,
   grantEvent,
+  grantStatus,
   type KnownHolder,
   maxWaitMs,
-  type Standing,
-  standing,
   topicOf,
 } from './commands.ts';
 import { grantError, timedOut } from './grant-errors.ts';
@@ -119,20 +119,20 @@ export class Acquisition {
     }
   }
 
-  async #ask(place: Place, within: OrderingOptions): Promise<Standing> {
+  async #ask(place: Place, within: OrderingOptions): Promise<GrantStatus> {
     const { name, sort, permits, count, leaseMs, value, wait } = this.#wanted;
     const { epoch } = this.#tools;
     const waitMs = wait ? Math.ceil(Math.min(maxWaitMs, waiterMs, this.#leftMs() * 1.1 + 1_000)) : 0;
     const command = { kind: 'grant.acquire', name, id: place.id, sort, permits, count, leaseMs, waitMs, value, epoch };
     const answer = await place.ask(command, within);
-    return this.#standing(answer);
+    return this.#statusIn(answer);
   }
 
-  #turn(place: Place): Promise<Standing> {
+  #turn(place: Place): Promise<GrantStatus> {
     const { clock, client, self } = this.#tools;
     const { name, signal, timeoutMs } = this.#wanted;
     let saidAt = clock.now();
-    return client.until<Standing>({
+    return client.until<GrantStatus>({
       topic: topicOf(name),
       signal,
       deadline: timeoutMs === undefined ? undefined : { afterMs: this.#leftMs(), error: () => this.#timedOut() },
@@ -156,15 +156,15 @@ export class Acquisition {
     });
   }
 
-  async #look(place: Place, signal: AbortSignal): Promise<Standing> {
+  async #look(place: Place, signal: AbortSignal): Promise<GrantStatus> {
     const { client, self } = this.#tools;
     const answer = await client.query({ kind: 'grant.standing', node: self, id: place.id }, { signal });
-    return this.#standing(answer);
+    return this.#statusIn(answer);
   }
 
-  #standing(answer: Answer): Standing {
+  #statusIn(answer: Answer): GrantStatus {
     if (!answer.ok) throw grantError(this.#title, answer, this.#tools.nameOf);
-    const state = parseReply(standing, answer.value);
+    const state = parseReply(grantStatus, answer.value);
     if (state.state === 'waiting') this.#holder = state.holder;
     return state;
   }

@@ -71,13 +71,13 @@ export const holderSchema = v.strictObject({ node: v.string(), token: v.number()
 export type KnownHolder = v.InferOutput<typeof holderSchema>;
 const holder = v.optional(holderSchema);
 
-export const standing = v.variant('state', [
+export const grantStatus = v.variant('state', [
   v.strictObject({ state: v.literal('granted'), token }),
   v.strictObject({ state: v.literal('waiting'), holder }),
   v.strictObject({ state: v.literal('ended'), how: endingSchema }),
   v.strictObject({ state: v.literal('unknown') }),
 ]);
-export type Standing = v.InferOutput<typeof standing>;
+export type GrantStatus = v.InferOutput<typeof grantStatus>;
 
 /**
  * The answer to `grant.leader`. The states of an election are ordered by `token`, with a vacancy after the term of the

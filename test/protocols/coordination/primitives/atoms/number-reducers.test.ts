@@ -1,13 +1,17 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { MemoryNumberReducer } from '../../../../../src/migrate/format-6/numbers.ts';
+import { converters } from '../../../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
   CounterReducer,
   SequenceReducer,
 } from '../../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
-const machine = (): CoordinationMachine => new CoordinationMachine([new SequenceReducer(), new CounterReducer()]);
+const machine = (tree?: RowTree): CoordinationMachine =>
+  new CoordinationMachine([new SequenceReducer(), new CounterReducer()], undefined, { tree });
 
 function run(on: CoordinationMachine, command: unknown): unknown {
   const context = { seq: 1, time: 1, client: 'n' as never, validators: [] };
@@ -27,9 +31,14 @@ describe('sequences', () => {
   test('the last safe integer is given, and nothing after it', () => {
     const m = machine();
     const whole = 2 ** 32;
-    const restored = new SequenceReducer();
-    restored.restore([['a', Number.MAX_SAFE_INTEGER - 2]]);
-    const near = new CoordinationMachine([restored]);
+    const near = new (class extends CoordinationMachine {
+      constructor() {
+        const former = new MemoryNumberReducer(new SequenceReducer());
+        former.restore([['a', Number.MAX_SAFE_INTEGER - 2]]);
+        super([former]);
+        this.convert(7, [new SequenceReducer()], converters);
+      }
+    })();
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 3 })).toMatchObject(['LIMIT_EXCEEDED', { name: 'a' }]);
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 2 })).toEqual([Number.MAX_SAFE_INTEGER - 1]);
     expect(run(near, { kind: 'sequence.next', name: 'a', count: 1 })).toMatchObject(['LIMIT_EXCEEDED', { name: 'a' }]);
@@ -47,6 +56,17 @@ describe('counters', () => {
       {},
     ]);
     expect(run(m, { kind: 'counter.add', name: 'a', amount: 0 })).toEqual([-2]);
+  });
+
+  test('a full store takes 4 MiB of names, and then lets only those grow', () => {
+    const m = new CoordinationMachine([new CounterReducer()], undefined, { quotaBytes: 1_000 });
+    const add = (n: number, amount: number) =>
+      run(m, { kind: 'counter.add', name: String(n).padEnd(240, '€'), amount });
+    let names = 0;
+    while ((add(names, 1) as unknown[]).length === 1) names++;
+    expect(Math.round(names / 100)).toBe(58);
+    expect(add(names, 1)).toMatchObject(['LIMIT_EXCEEDED', { what: 'storage' }]);
+    expect(add(0, 2 ** 40)).toEqual([2 ** 40 + 1]);
   });
 
   test('half numbers, no numbers and endless names are refused', () => {
@@ -89,7 +109,7 @@ test('no number is given twice, a counter is the sum of what was accepted, and r
       for (const [index, command] of list.entries()) {
         if (index === at) {
           const bytes = other.snapshot();
-          other = machine();
+          other = machine(new RowTree(other.tree.store));
           other.restore(bytes);
         }
         const answer = run(one, command) as [number] | [string, unknown];

@@ -58,7 +58,7 @@ interface Listed {
 }
 
 class World {
-  readonly log = new Log();
+  log = new Log();
   readonly known: Known[] = [];
 
   run(told: Step): Told | undefined {
@@ -164,9 +164,8 @@ it('is the same at a replica that took over', () => {
     fc.property(fc.array(step, { maxLength: 30 }), fc.array(step, { maxLength: 15 }), (steps, later) => {
       const [world, heir] = [new World(), new World()];
       for (const one of steps) world.run(one);
-      heir.log.time = world.log.time;
       heir.known.push(...world.known);
-      heir.log.machine.restore(world.log.machine.snapshot());
+      heir.log = world.log.copy();
       for (const one of later) {
         const told = world.run(one);
         expect(heir.run(one)).toEqual(told);
@@ -237,12 +236,13 @@ it('counts what it costs to compare, so that one node cannot keep the validators
     return log.submit(alice, { kind: 'grant.acquire', id: idOf(id), ...terms });
   };
   claim(0, 'free', 'nobody', 0);
+  claim(2_000, 'also/free', 'nobody', 0);
   const { work } = log.machine;
   for (let id = 1; id <= 448; id++) claim(id, `d/${id}`, `owner ${id % 64}`, 0);
   for (let id = 501; id <= 560; id++) claim(id, '**', `owner ${id % 64}`, 60_000);
   // It meets the 60 that wait, and none that holds.
   claim(1_000, 'x', 'nobody', 0);
-  expect(log.machine.work).toBeLessThan(work + 1_000);
+  expect(log.machine.work).toBeLessThan(work + 4_000);
   claim(1_001, '**', 'owner 1', 0);
-  expect(log.machine.work).toBeGreaterThan(work + 1_000);
+  expect(log.machine.work).toBeGreaterThan(work + 20_000);
 });

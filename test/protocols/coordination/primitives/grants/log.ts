@@ -5,8 +5,13 @@ import { createIdentity } from '../../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine, tickCommand } from '../../../../../src/protocols/coordination/machine/machine.ts';
+import {
+  CoordinationMachine,
+  type MachineStorage,
+  tickCommand,
+} from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const rng = seededRng(7);
 export const [alice, bob, carol] = [1, 2, 3].map(() => createIdentity(rng.bytes(32)).id) as [NodeId, NodeId, NodeId];
@@ -17,10 +22,22 @@ export const idOf = (number: number): string => number.toString(16).padStart(32,
 export type Told = readonly [Value] | readonly [string, { readonly [key: string]: Value }];
 
 export class Log {
-  readonly machine = new CoordinationMachine([new GrantReducer()]);
+  readonly machine: CoordinationMachine;
   time = 1_000_000;
   validators: readonly NodeId[] = [];
   #seq = 0;
+
+  constructor(storage?: MachineStorage) {
+    this.machine = new CoordinationMachine([new GrantReducer()], undefined, storage);
+  }
+
+  /** Returns another replica, restored from a snapshot of this one. */
+  copy(): Log {
+    const copy = new Log({ tree: new RowTree(this.machine.tree.store) });
+    copy.time = this.time;
+    copy.machine.restore(this.machine.snapshot());
+    return copy;
+  }
 
   submit(client: NodeId, command: Value): Told {
     return this.apply(client, encodePayload(command, 65_536));

@@ -1,12 +1,19 @@
 /** What must hold after any commands whatever. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
+import { Tables } from '../../../../../src/protocols/coordination/machine/tables.ts';
+import { endingOf } from '../../../../../src/protocols/coordination/primitives/grants/endings.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import {
+  GrantReader,
+  keyOf,
+  type Resource,
+} from '../../../../../src/protocols/coordination/primitives/grants/store.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 import { travels } from '../../../../travels.ts';
 import { alice, bob, carol, idOf } from './log.ts';
 
@@ -52,87 +59,75 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 );
 
 class Replica {
-  readonly machine = new CoordinationMachine([new GrantReducer()]);
+  readonly machine: CoordinationMachine;
+  time = 1_000;
   #seq = 0;
-  #time = 1_000;
+
+  constructor(tree = new RowTree()) {
+    this.machine = new CoordinationMachine([new GrantReducer()], undefined, { tree });
+  }
 
   step({ client, afterMs, command: told }: Step): { answer: Uint8Array; events: unknown } {
-    this.#time += afterMs;
+    this.time += afterMs;
     this.#seq += 1;
-    const context = { seq: this.#seq, time: this.#time, client, validators: [] };
+    const context = { seq: this.#seq, time: this.time, client, validators: [] };
     const answer = this.machine.apply(encodePayload(told, 65_536), context);
     return { answer, events: this.machine.takeEvents() };
   }
 
   /** The rest of the steps goes to one that took over. */
   takenOver(): Replica {
-    const other = new Replica();
-    other.#time = this.#time;
+    const other = new Replica(new RowTree(this.machine.tree.store));
+    other.time = this.time;
     other.#seq = this.#seq;
     other.machine.restore(this.machine.snapshot());
     return other;
   }
 }
 
-type FrozenClaim = readonly [
-  node: string,
-  id: string,
-  count: number,
-  lease: number,
-  value: Value,
-  token: number,
-  until: number,
-];
-interface Frozen {
-  readonly token: number;
-  readonly resources: readonly (readonly [
-    name: string,
-    sort: string,
-    permits: number,
-    claims: readonly FrozenClaim[],
-  ])[];
-  readonly ended: readonly (readonly [key: string, node: string, how: string, at: number])[];
-  readonly epochs?: readonly (readonly [node: string, epoch: number])[];
+function stateOf({ machine, time }: Replica) {
+  const rows = new Tables(machine.tree);
+  const store = new GrantReader(rows);
+  const ids = [0, 1, 2, 3, 4, 5].map(idOf);
+  return {
+    time,
+    token: store.totals().lastToken,
+    resources: Array.from(store.names(), (name) => ({
+      ...(store.resource(name) as Resource),
+      grants: [...store.holders(name), ...store.waiters(name)],
+    })),
+    ended: [alice, bob, carol].flatMap((node) =>
+      ids.filter((id) => endingOf(rows, node, id, time)).map((id) => keyOf({ node, id })),
+    ),
+    nodes: [...store.nodes()],
+  };
 }
-
-function stateOf({ machine }: Replica): Frozen & { readonly time: number } {
-  const whole = read(machine.snapshot()) as unknown as { time: number; reducers: [string, Frozen][] };
-  return { ...(whole.reducers[0]?.[1] as Frozen), time: whole.time };
-}
-
-function read(bytes: Uint8Array): Value {
-  const decoded = decodeValue(bytes);
-  if (!decoded.ok) throw new Error(decoded.reason);
-  return decoded.value;
-}
-
-const keyOf = ([node, claimId]: FrozenClaim): string => `${node}/${claimId}`;
 
 it('keeps its invariants', () => {
   fc.assert(
     fc.property(steps, (all) => {
       const replica = new Replica();
-      const endedOnce = new Set<string>();
       let before = stateOf(replica);
       for (const step of all) {
         replica.step(step);
         const now = stateOf(replica);
-        const linesBefore = new Map(before.resources.map(([name, , , claims]) => [name, claims]));
+        const linesBefore = new Map(before.resources.map(({ name, grants }) => [name, grants]));
         const fresh: number[] = [];
-        for (const [name, , permits, claims] of now.resources) {
-          const holders = claims.filter((claim) => claim[5] > 0);
-          const line = claims.filter((claim) => claim[5] === 0);
-          const used = holders.reduce((sum, claim) => sum + claim[2], 0);
+        for (const { name, permits, grants: claims, ...counted } of now.resources) {
+          const holders = claims.filter((claim) => claim.token > 0);
+          const line = claims.filter((claim) => claim.token === 0);
+          const used = holders.reduce((sum, claim) => sum + claim.count, 0);
+          expect(counted).toMatchObject({ used, waiting: line.length });
           expect(used).toBeLessThanOrEqual(permits);
           expect(claims.length).toBeGreaterThan(0);
           // The first in line waits only for what is not free.
-          if (line[0] !== undefined) expect(used + line[0][2]).toBeGreaterThan(permits);
+          if (line[0] !== undefined) expect(used + line[0].count).toBeGreaterThan(permits);
           for (const claim of claims) {
-            expect(claim[6]).toBeGreaterThan(now.time);
-            expect(endedOnce.has(keyOf(claim))).toBe(false);
+            expect(claim.until).toBeGreaterThan(now.time);
+            expect(now.ended).not.toContain(keyOf(claim));
           }
           const was = linesBefore.get(name) ?? [];
-          const wasInLine = was.filter((claim) => claim[5] === 0).map(keyOf);
+          const wasInLine = was.filter((claim) => claim.token === 0).map(keyOf);
           const alive = new Set(claims.map(keyOf));
           // Newcomers stand behind those who were there; and who was granted stood before who was not.
           const oldLine = wasInLine.filter((key) => alive.has(key));
@@ -140,19 +135,16 @@ it('keeps its invariants', () => {
           const granted = oldLine.filter((key) => !stayed.includes(key));
           expect(line.map(keyOf).slice(0, stayed.length)).toEqual(stayed);
           expect(oldLine).toEqual([...granted, ...stayed]);
-          const wasHeld = new Set(was.filter((claim) => claim[5] > 0).map(keyOf));
-          fresh.push(...holders.filter((claim) => !wasHeld.has(keyOf(claim))).map((claim) => claim[5]));
+          const wasHeld = new Set(was.filter((claim) => claim.token > 0).map(keyOf));
+          fresh.push(...holders.filter((claim) => !wasHeld.has(keyOf(claim))).map((claim) => claim.token));
         }
         // Tokens of new grants are above all there were, and no two alike.
         for (const given of fresh) expect(given).toBeGreaterThan(before.token);
         expect(new Set(fresh).size).toBe(fresh.length);
         expect(now.token).toBeGreaterThanOrEqual(Math.max(before.token, ...fresh));
-        const remembered = new Set(now.ended.map(([key]) => key));
-        for (const [key] of before.ended) if (!remembered.has(key)) endedOnce.delete(key);
-        for (const key of remembered) endedOnce.add(key);
         // Nothing is kept of nodes without claims.
-        const withClaims = now.resources.flatMap(([, , , claims]) => claims.map(([node]) => node));
-        for (const [node] of now.epochs ?? []) expect(withClaims).toContain(node);
+        const withClaims = now.resources.flatMap(({ grants }) => grants.map(({ node }) => node));
+        expect(new Set(now.nodes)).toEqual(new Set(withClaims));
         before = now;
       }
     }),

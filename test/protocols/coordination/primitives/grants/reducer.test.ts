@@ -178,6 +178,15 @@ describe('a node that has started again', () => {
     expect(log.inspect('gpu')).toBeUndefined();
   });
 
+  it('loses what it held even if its request is refused', () => {
+    const log = new Log();
+    log.take(alice, 1, { epoch: 1 });
+    log.acquire(bob, 2);
+    expect(log.acquire(alice, 3, { epoch: 2, waitMs: 0 })).toMatchObject(['TIMED_OUT', { holder: { token: 2 } }]);
+    expect(log.events()).toEqual([{ type: 'granted', node: bob, id: idOf(2), token: 2 }]);
+    expect(log.standing(bob, 2)).toEqual({ state: 'granted', token: 2 });
+  });
+
   it('hears nothing more from its former process', () => {
     const log = new Log();
     const token = log.take(alice, 1, { epoch: 1 });
@@ -199,8 +208,7 @@ describe('a node that has started again', () => {
   it('is known by its start to a replica that took over, for as long as it has claims', () => {
     const log = new Log();
     const token = log.take(alice, 1, { epoch: 2 });
-    const heir = new Log();
-    heir.machine.restore(log.machine.snapshot());
+    const heir = log.copy();
     expect(heir.acquire(alice, 2, { epoch: 1 })).toEqual(['IDENTITY_IN_USE', { name: 'door' }]);
     heir.release(alice, 1, token);
     expect(heir.take(alice, 2, { epoch: 1 })).toBe(token + 1);
@@ -321,16 +329,71 @@ describe('an election', () => {
 });
 
 describe('bounds', () => {
-  it('a node has 4,096 claims at most, and another still gets one', () => {
-    const log = new Log();
+  it('a full store gives each node 4,096 grants, and lets it renew and release them', () => {
+    const log = new Log({ quotaBytes: 1_000 });
     for (let id = 0; id < 4_096; id++) log.take(alice, id, { name: `door ${id}` });
-    expect(log.acquire(alice, 5_000, { name: 'one more' })).toEqual([
-      'LIMIT_EXCEEDED',
-      { name: 'one more', limit: 4_096, what: 'grants-per-node' },
-    ]);
-    log.take(bob, 1, { name: 'one more' });
-    log.withdraw(alice, 0);
+    expect(log.acquire(alice, 5_000, { name: 'one more' })).toMatchObject(['LIMIT_EXCEEDED', { what: 'storage' }]);
+    log.take(bob, 1, { name: 'chair', sort: 'election', value: encodeValue('me') });
+    log.acquire(bob, 2, { name: 'door 0' });
+    log.pass(1_000);
+    expect(log.renew(alice, 0, 1)).toEqual([{ leaseEndsAt: log.time + 10_000 }]);
+    expect(log.release(alice, 0, 1)).toEqual([undefined]);
+    expect(log.standing(bob, 2)).toMatchObject({ state: 'granted' });
     log.take(alice, 5_000, { name: 'again' });
+  });
+
+  it('a store with room gives more, and a restart ends them over several batches', () => {
+    const log = new Log();
+    for (let id = 0; id < 4_200; id++) log.take(alice, id, { name: `door ${id}`, epoch: 1 });
+    log.acquire(bob, 1, { name: 'door 4000' });
+    log.take(alice, 5_000, { name: 'door 4199', epoch: 2, waitMs: 0 });
+    expect(log.standing(bob, 1)).toMatchObject({ state: 'waiting' });
+    while ((log.machine.nextDeadline() ?? 0) <= log.time) log.pass(0);
+    expect(log.query({ kind: 'grant.list' })).toMatchObject({
+      grants: [{ holders: [{ node: bob }] }, { holders: [{ node: alice }] }],
+    });
+  });
+
+  it('a full store gives grants of 16 MiB in all', () => {
+    const log = new Log({ quotaBytes: 1_000 });
+    const leading = { sort: 'election', value: new Uint8Array(2_048 - 128) };
+    for (let id = 0; id < 8_192; id++) log.take(id % 2 ? alice : bob, id, { name: `chair ${id}`, ...leading });
+    expect(log.acquire(carol, 1)).toMatchObject(['LIMIT_EXCEEDED', { what: 'storage' }]);
+  });
+
+  it('many waiters get their permits in order over several calls, and nobody overtakes them', () => {
+    const log = new Log();
+    const pool = { name: 'pool', sort: 'semaphore', permits: 1_000 };
+    log.take(alice, 0, { ...pool, count: 1_000 });
+    for (let id = 1; id <= 600; id++) log.acquire(bob, id, pool);
+    log.release(alice, 0, 1);
+    expect(log.standing(bob, 200)).toMatchObject({ state: 'waiting' });
+    log.acquire(carol, 601, pool);
+    while ((log.machine.nextDeadline() ?? 0) <= log.time) log.pass(0);
+    expect(log.events()).toMatchObject(Array.from({ length: 601 }, (_, n) => ({ id: idOf(n + 1), token: n + 2 })));
+  });
+
+  it('the waits of a lost process end, however many locks it holds', () => {
+    const log = new Log();
+    log.validators = [carol];
+    for (let id = 0; id < 300; id++) log.take(alice, id, { name: `door ${id}` });
+    log.acquire(alice, 300, { name: 'door 0' });
+    log.submit(carol, { kind: 'lost', node: alice, epoch: 0 });
+    log.pass(0);
+    expect(log.standing(alice, 300)).toEqual({ state: 'ended', how: 'withdrawn' });
+    expect(log.standing(alice, 299)).toMatchObject({ state: 'granted' });
+  });
+
+  it('nothing is left of a node once its grants have ended and are forgotten', () => {
+    const log = new Log();
+    log.release(alice, 1, log.take(alice, 1));
+    log.pass(120_000);
+    const { storedBytes } = log.machine;
+    log.take(alice, 2, { name: 'quorate/claims', sort: 'claim', value: encodeValue({ paths: ['a'], purpose: '' }) });
+    log.take(alice, 3);
+    log.acquire(bob, 4);
+    for (const ms of [10_000, 5_000, 119_000, 1_000]) log.pass(ms);
+    expect([log.machine.storedBytes, log.machine.nextDeadline()]).toEqual([storedBytes, undefined]);
   });
 
   it('remembers 128 endings of each node for two minutes', () => {

@@ -1,0 +1,198 @@
+/**
+ * Grants up to format 6: part of the snapshot, with limits of their own. Today's rules run on private rows in memory.
+ * `test/releases/grants.test.ts` holds them to what release 40d65591 computes.
+ */
+import * as v from 'valibot';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import type { Answer, CommandContext, Context } from '../../protocols/coordination/machine/context.ts';
+import type { Reducer } from '../../protocols/coordination/machine/reducer.ts';
+import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
+import { RowStore } from '../../protocols/coordination/machine/row-store.ts';
+import { bytes, knownNode, row } from '../../protocols/coordination/machine/shapes.ts';
+import {
+  type Ending,
+  endingSchema,
+  type GrantCommand,
+  type GrantQuery,
+  grantCommands,
+  grantQueries,
+  grantSorts,
+} from '../../protocols/coordination/primitives/grants/commands.ts';
+import { addEnding, maxEndingsPerNode, rememberMs } from '../../protocols/coordination/primitives/grants/endings.ts';
+import { pathSetOf } from '../../protocols/coordination/primitives/grants/path-set.ts';
+import { GrantQueries } from '../../protocols/coordination/primitives/grants/queries.ts';
+import { setDeadline } from '../../protocols/coordination/primitives/grants/reducer.ts';
+import { tooMany } from '../../protocols/coordination/primitives/grants/refusals.ts';
+import {
+  type GrantHost,
+  GrantRules,
+  unconfirmedLeaseMs,
+} from '../../protocols/coordination/primitives/grants/rules.ts';
+import {
+  type Grant,
+  GrantReader,
+  GrantStore,
+  keyOf,
+  newResource,
+  type Resource,
+} from '../../protocols/coordination/primitives/grants/store.ts';
+import { RowTree } from '../../storage/tree/row-tree.ts';
+
+const maxGrants = 50_000;
+const maxGrantsPerNode = 4_096;
+const maxEndings = 20_000;
+
+const grantRow = row({
+  node: knownNode,
+  id: v.string(),
+  count: v.number(),
+  leaseMs: v.number(),
+  value: v.optional(bytes()),
+  token: v.number(),
+  until: v.number(),
+});
+
+const snapshotSchema = v.strictObject({
+  token: v.number(),
+  resources: v.array(v.strictTuple([v.string(), v.picklist(grantSorts), v.number(), v.array(grantRow.schema)])),
+  ended: v.array(v.strictTuple([v.string(), knownNode, endingSchema, v.number()])),
+  epochs: v.optional(v.array(v.strictTuple([knownNode, v.number()]))),
+});
+type Snapshot = v.InferOutput<typeof snapshotSchema>;
+
+export class MemoryGrantReducer implements Reducer<GrantCommand, GrantQuery> {
+  readonly name = 'grant';
+  readonly maxStateBytes = 16 << 20;
+  readonly commands = grantCommands;
+  readonly queries = grantQueries;
+  readonly unconfirmedLeaseMs: number = unconfirmedLeaseMs;
+  #rows = new RowStore(new RowTree(), 0);
+  #endings = new Endings();
+
+  apply(command: GrantCommand, context: CommandContext): Answer {
+    this.#endings.forgetOld(context.time);
+    return this.#run(context, (rules) => rules.apply(command, context.client));
+  }
+
+  query(query: GrantQuery): Answer {
+    return new GrantQueries(new GrantReader(this.#rows.reader), this.#endings.get).answer(query);
+  }
+
+  expire(key: string, context: Context): void {
+    this.#run(context, (rules) => rules.expire(key));
+  }
+
+  lost(node: NodeId, epoch: number, context: Context): void {
+    this.#run(context, (rules) => rules.lost(node, epoch));
+  }
+
+  snapshot(): Value {
+    const store = new GrantReader(this.#rows.reader);
+    const epochs = [...store.nodes()].map((node) => [node, store.usage(node).epoch]).filter(([, epoch]) => epoch !== 0);
+    return {
+      token: store.totals().lastToken,
+      resources: Array.from(store.names(), (name) => {
+        const { sort, permits } = store.resource(name) as Resource;
+        return [name, sort, permits, [...store.holders(name), ...store.waiters(name)].map(grantRow.pack)];
+      }),
+      ended: this.#endings.all(),
+      // Omitted when empty, as in snapshots from before epochs existed.
+      ...(epochs.length === 0 ? {} : { epochs }),
+    };
+  }
+
+  restore(snapshot: Value): void {
+    const state = v.parse(snapshotSchema, snapshot);
+    this.#rows = new RowStore(new RowTree(), 0);
+    this.#endings = new Endings();
+    this.#write((store) => load(state, store));
+    for (const ending of state.ended) this.#endings.add(...ending);
+  }
+
+  #run<T>(context: Context, work: (rules: GrantRules) => T): T {
+    return this.#write((store) => {
+      const host: GrantHost = {
+        unconfirmedLeaseMs: this.unconfirmedLeaseMs,
+        // So nothing is deferred. Nothing is taken back either.
+        batchSize: Number.POSITIVE_INFINITY,
+        defer: () => undefined,
+        commit: () => undefined,
+        endingOf: this.#endings.get,
+        addEnding: (node, id, how) => this.#endings.add(keyOf({ node, id }), node, how, context.time),
+        setDeadline: (grant, at) => context.schedule(keyOf(grant), at),
+        checkCount: (name, { grants }) => {
+          if (grants >= maxGrantsPerNode) return tooMany('grants-per-node', maxGrantsPerNode, { name });
+          const inAll = store.nodes().reduce((sum, node) => sum + store.usage(node).grants, 0);
+          return inAll >= maxGrants ? tooMany('grants', maxGrants, { name }) : undefined;
+        },
+        admit: (name) => (context.isFull ? tooMany('grant-bytes', context.maxBytes, { name }) : undefined),
+      };
+      return work(new GrantRules(store, host, context));
+    });
+  }
+
+  #write<T>(work: (store: GrantStore) => T): T {
+    const result = work(new GrantStore(this.#rows.rowsOf(this.name)));
+    this.#rows.settle();
+    this.#rows.commit();
+    return result;
+  }
+}
+
+export const convertGrants: Converter = (snapshot, _deadlines, context) => {
+  const state = v.parse(snapshotSchema, snapshot);
+  for (const grant of load(state, new GrantStore(context.rows)))
+    setDeadline(context, { ...grant, until: 0 }, grant.until);
+  for (const [key, node, how, at] of state.ended) addEnding(context, node, key.slice(node.length + 1), how, at);
+};
+
+/** Writes the grants of a snapshot, and returns them. */
+function load({ token, resources, epochs }: Snapshot, store: GrantStore): Grant[] {
+  const epochOf = new Map(epochs);
+  if (token > 0) store.setLastToken(token, '' as NodeId);
+  return resources.flatMap(([name, sort, permits, grants]) => {
+    const resource = newResource({ name, sort, permits });
+    return grants.map((stored, index) => {
+      const { node, id, value } = stored;
+      const pathSet = sort === 'claim' && value ? pathSetOf(value, id, Number.POSITIVE_INFINITY) : undefined;
+      const grant = { ...stored, value, name, pathSet, epoch: epochOf.get(node) ?? 0, position: index + 1 };
+      store.add(grant, resource);
+      return grant;
+    });
+  });
+}
+
+/** How grants ended, in the order in which they did. */
+class Endings {
+  readonly #all = new Map<string, readonly [node: NodeId, how: Ending, at: number]>();
+  readonly #byNode = new Map<NodeId, Set<string>>();
+
+  readonly get = (node: NodeId, id: string): Ending | undefined => this.#all.get(keyOf({ node, id }))?.[1];
+
+  add(key: string, node: NodeId, how: Ending, at: number): void {
+    const keys = this.#byNode.get(node) ?? new Set();
+    this.#byNode.set(node, keys.add(key));
+    this.#all.set(key, [node, how, at]);
+    if (keys.size > maxEndingsPerNode) this.#delete(keys.values().next().value as string);
+    if (this.#all.size > maxEndings) this.#delete(this.#all.keys().next().value as string);
+  }
+
+  forgetOld(time: number): void {
+    for (const [key, [, , at]] of this.#all) {
+      if (at + rememberMs > time) return;
+      this.#delete(key);
+    }
+  }
+
+  all(): Value {
+    return Array.from(this.#all, ([key, ending]) => [key, ...ending]);
+  }
+
+  #delete(key: string): void {
+    const node = this.#all.get(key)?.[0] as NodeId;
+    const keys = this.#byNode.get(node);
+    this.#all.delete(key);
+    if (keys?.delete(key) && keys.size === 0) this.#byNode.delete(node);
+  }
+}

@@ -1,0 +1,258 @@
+/** The rows of the grant reducer: grants, the queue of each resource, an index of paths, and their sums. */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type Payer, type RowReader, type Rows, table } from '../../machine/rows.ts';
+import type { AcquireCommand } from './commands.ts';
+import { type PathSet, pathSetOf } from './path-set.ts';
+
+/** One acquisition, waiting or held. */
+export interface Grant {
+  readonly node: NodeId;
+  /** Unique only within its node. */
+  readonly id: string;
+  /** The start of the node that asked. 0 if it named none. */
+  readonly epoch: number;
+  readonly name: string;
+  readonly count: number;
+  readonly leaseMs: number;
+  value: Uint8Array | undefined;
+  /** Set for claims on paths; derived from `value`. */
+  pathSet: PathSet | undefined;
+  /** Orders the waiters of a resource, and its holders. */
+  position: number;
+  /** 0 while waiting. */
+  token: number;
+  /** The agreed time at which the wait or the lease ends. */
+  until: number;
+}
+
+/** It exists while a node holds it or waits for it. */
+export interface Resource extends Pick<AcquireCommand, 'name' | 'sort' | 'permits'> {
+  /** The permits that are held. */
+  used: number;
+  waiting: number;
+  lastPosition: number;
+  /** The sum of the sizes of its path sets. */
+  patternSize: number;
+}
+
+/** The sums over the grants of one node. */
+export interface NodeUsage {
+  /** The latest of their epochs. */
+  epoch: number;
+  grants: number;
+  claims: number;
+  waitingClaims: number;
+  patternSize: number;
+}
+
+type GrantKey = readonly [node: NodeId, id: string];
+type GrantRow = readonly [
+  epoch: number,
+  name: string,
+  count: number,
+  leaseMs: number,
+  position: number,
+  token: number,
+  until: number,
+  value: Uint8Array | undefined,
+];
+type ResourceRow = readonly [Resource['sort'], permits: number, used: number, waiting: number, last: number, number];
+
+const grants = table<GrantKey, GrantRow>('grant.grant');
+const resources = table<[name: string], ResourceRow>('grant.resource');
+const holders = table<[name: string, position: number], GrantKey>('grant.holder');
+const waiters = table<[name: string, position: number], GrantKey>('grant.waiter');
+/** Claims by the leading folders of their patterns. */
+const byHead = table<[head: string, ...GrantKey]>('grant.head');
+const byOwner = table<[owner: string, ...GrantKey]>('grant.owner');
+const nodes = table<[node: NodeId], readonly [number, number, number, number, number]>('grant.node');
+const totals = table<[], readonly [lastToken: number, bytes: number]>('grant.totals');
+
+/** A stored value begins with one of these bytes, so that none looks like the reference to a large value. */
+const plainValue = 0;
+const claimValue = 1;
+/** Roughly what a grant takes besides its value, and less than it took in any snapshot. */
+const grantBytes = 128;
+
+export const keyOf = ({ node, id }: Pick<Grant, 'node' | 'id'>): string => `${node}/${id}`;
+export const payerOf = (node: NodeId): Payer => ({ node, name: 'locks' });
+
+export const newResource = ({ name, sort, permits }: Pick<Resource, 'name' | 'sort' | 'permits'>): Resource => {
+  return { name, sort, permits, used: 0, waiting: 0, lastPosition: 0, patternSize: 0 };
+};
+
+/** Serves one call of the reducer. It returns the same object each time that it is asked for a grant or a resource. */
+export class GrantReader {
+  /** How many claims it has read and parsed. */
+  claimsRead = 0;
+  protected readonly grants = new Map<string, Grant>();
+  protected readonly resources = new Map<string, Resource>();
+  /** The results of `claimsNear`. */
+  protected near: Map<string, readonly Grant[]> | undefined;
+  readonly #rows: RowReader;
+
+  constructor(rows: RowReader) {
+    this.#rows = rows;
+  }
+
+  grant(node: NodeId, id: string): Grant | undefined {
+    const known = this.grants.get(id + node);
+    if (known !== undefined) return known;
+    const row = this.#rows.get(grants, [node, id]);
+    if (row === undefined) return undefined;
+    const [epoch, name, count, leaseMs, position, token, until, stored] = row;
+    const value = stored?.subarray(1);
+    const pathSet = value && stored?.[0] === claimValue ? pathSetOf(value, id, Number.POSITIVE_INFINITY) : undefined;
+    if (pathSet !== undefined) this.claimsRead += 1;
+    const grant = { node, id, epoch, name, count, leaseMs, value, pathSet, position, token, until };
+    this.grants.set(id + node, grant);
+    return grant;
+  }
+
+  resource(name: string): Resource | undefined {
+    const known = this.resources.get(name);
+    if (known !== undefined) return known.used + known.waiting > 0 ? known : undefined;
+    const row = this.#rows.get(resources, [name]);
+    if (row === undefined) return undefined;
+    const [sort, permits, used, waiting, lastPosition, patternSize] = row;
+    const resource = { name, sort, permits, used, waiting, lastPosition, patternSize };
+    this.resources.set(name, resource);
+    return resource;
+  }
+
+  usage(node: NodeId): NodeUsage {
+    const [epoch, grants, claims, waitingClaims, patternSize] = this.#rows.get(nodes, [node]) ?? [0, 0, 0, 0, 0];
+    return { epoch, grants, claims, waitingClaims, patternSize };
+  }
+
+  /** `lastToken` is the highest that was ever granted. `bytes` estimates the size of all grants. */
+  totals(): { lastToken: number; bytes: number } {
+    const [lastToken, bytes] = this.#rows.get(totals, []) ?? [0, 0];
+    return { lastToken, bytes };
+  }
+
+  /** Yields the nodes that have grants, in order. */
+  nodes(): IteratorObject<NodeId> {
+    return this.#rows.range(nodes, []).map(([[node]]) => node);
+  }
+
+  /** Yields the names of the resources, in order. */
+  names(after?: string): IteratorObject<string> {
+    return this.#rows.range(resources, [], after === undefined ? {} : { after: [after] }).map(([[name]]) => name);
+  }
+
+  /** Yields them in the order in which they were granted. */
+  holders(name: string): IteratorObject<Grant> {
+    return this.#rows.range(holders, [name]).map(([, key]) => this.#indexed(...key));
+  }
+
+  /** Yields them in the order in which they came. */
+  waiters(name: string): IteratorObject<Grant> {
+    return this.#rows.range(waiters, [name]).map(([, key]) => this.#indexed(...key));
+  }
+
+  /** Yields the grants of a node in the order of their ids. */
+  grantsOf(node: NodeId, afterId: string): IteratorObject<Grant> {
+    return this.#rows.range(grants, [node], { after: [node, afterId] }).map(([key]) => this.#indexed(...key));
+  }
+
+  claimsOf(owner: string): IteratorObject<Grant> {
+    return this.#rows.range(byOwner, [owner]).map(([[, node, id]]) => this.#indexed(node, id));
+  }
+
+  /** Returns the claims with a pattern whose head begins with this one, or with which this one begins. */
+  claimsNear(head: string): readonly Grant[] {
+    this.near ??= new Map();
+    const known = this.near.get(head);
+    if (known !== undefined) return known;
+    const found: Grant[] = [];
+    for (let end = 0; end < head.length; end = head.indexOf('/', end) + 1) {
+      for (const [[, node, id]] of this.#rows.range(byHead, [head.slice(0, end)])) found.push(this.#indexed(node, id));
+    }
+    for (const [[longer, node, id]] of this.#rows.range(byHead, [], { from: [head] })) {
+      if (!longer.startsWith(head)) break;
+      found.push(this.#indexed(node, id));
+    }
+    this.near.set(head, found);
+    return found;
+  }
+
+  #indexed(node: NodeId, id: string): Grant {
+    const grant = this.grant(node, id);
+    if (grant === undefined) throw new Error(`An index names the grant ${keyOf({ node, id })}, which does not exist.`);
+    return grant;
+  }
+}
+
+/** To change more of a grant than `until`, remove it, change it, and add it again. */
+export class GrantStore extends GrantReader {
+  readonly #rows: Rows;
+
+  constructor(rows: Rows) {
+    super(rows);
+    this.#rows = rows;
+  }
+
+  add(grant: Grant, resource: Resource): void {
+    const { node, id, name, position, token, pathSet } = grant;
+    const [rows, payer] = [this.#rows, payerOf(node)];
+    this.grants.set(id + node, grant);
+    this.resources.set(name, resource);
+    this.save(grant);
+    rows.put(token === 0 ? waiters : holders, [name, position], [node, id], payer);
+    if (pathSet !== undefined) {
+      rows.put(byOwner, [pathSet.owner, node, id], true, payer);
+      for (const { head } of pathSet.patterns) rows.put(byHead, [head, node, id], true, payer);
+    }
+    resource.lastPosition = Math.max(resource.lastPosition, position);
+    this.#count(grant, resource, 1);
+  }
+
+  remove(grant: Grant, resource: Resource): void {
+    const { node, id, name, position, token, pathSet } = grant;
+    const rows = this.#rows;
+    this.grants.delete(id + node);
+    rows.delete(grants, [node, id]);
+    rows.delete(token === 0 ? waiters : holders, [name, position]);
+    if (pathSet !== undefined) {
+      rows.delete(byOwner, [pathSet.owner, node, id]);
+      for (const { head } of pathSet.patterns) rows.delete(byHead, [head, node, id]);
+    }
+    this.#count(grant, resource, -1);
+  }
+
+  save({ node, id, epoch, name, count, leaseMs, position, token, until, value, pathSet }: Grant): void {
+    const stored = value && new Uint8Array(1 + value.length);
+    stored?.fill(pathSet === undefined ? plainValue : claimValue, 0, 1).set(value as Uint8Array, 1);
+    this.#rows.put(grants, [node, id], [epoch, name, count, leaseMs, position, token, until, stored], payerOf(node));
+  }
+
+  /** Only for a state that is loaded from elsewhere. */
+  setLastToken(token: number, node: NodeId): void {
+    this.#rows.put(totals, [], [token, this.totals().bytes], payerOf(node));
+  }
+
+  #count(grant: Grant, resource: Resource, sign: 1 | -1): void {
+    const { node, token, pathSet } = grant;
+    const [rows, payer] = [this.#rows, payerOf(node)];
+    const usage = this.usage(node);
+    usage.grants += sign;
+    if (token === 0) resource.waiting += sign;
+    else resource.used += sign * grant.count;
+    if (pathSet !== undefined) {
+      this.near = undefined;
+      usage.claims += sign;
+      usage.waitingClaims += token === 0 ? sign : 0;
+      usage.patternSize += sign * pathSet.size;
+      resource.patternSize += sign * pathSet.size;
+    }
+    const { name, sort, permits, used, waiting, lastPosition, patternSize } = resource;
+    if (used + waiting === 0) rows.delete(resources, [name]);
+    else rows.put(resources, [name], [sort, permits, used, waiting, lastPosition, patternSize], payer);
+    const epoch = Math.max(usage.epoch, grant.epoch);
+    if (usage.grants === 0) rows.delete(nodes, [node]);
+    else rows.put(nodes, [node], [epoch, usage.grants, usage.claims, usage.waitingClaims, usage.patternSize], payer);
+    const { lastToken, bytes } = this.totals();
+    rows.put(totals, [], [Math.max(lastToken, token), bytes + sign * (grantBytes + (grant.value?.length ?? 0))], payer);
+  }
+}
