@@ -1,8 +1,8 @@
 /**
  * The short forms of a catch that names what it expects. The linter refuses a handler that drops its error.
  *
- * - A promise: `await stat(file).catch(ignoring('ENOENT'))`. Anything else is rethrown, so work that nobody awaits needs
- *   a further handler that reports.
+ * - A promise: `await stat(file).catch(ignoring('ENOENT'))`. Anything else is rethrown.
+ * - Work that nobody awaits must not rethrow, which would end the process: `reportUnless`, or `warnUnless`.
  * - A call: `attempt(() => JSON.parse(text), SyntaxError)`.
  * - A promise whose rejection somebody else receives: `whenSettled(promise)`.
  * - A pause that a signal may cut short: `delay` in `runtime/clock.ts`.
@@ -10,10 +10,11 @@
  * Rarely, any error is expected: a library reads hostile input, or clean-up follows a failure that is being reported.
  * Then say why in a `biome-ignore` comment for `lint/plugin/no-swallowed-errors`, above the `try` or the handler.
  */
-import type { ErrorCode } from './errors.ts';
+import { type ErrorCode, messageOf, readable, stackOf } from './errors.ts';
 
 /** A code of Quorate or of Node.js, a class of errors, or a test. */
-export type Expected = ErrorCode | `E${string}` | (new (...args: never[]) => Error) | ((error: unknown) => boolean);
+export type Expected =
+  ErrorCode | `E${string}` | 'ABORT_ERR' | (new (...args: never[]) => Error) | ((error: unknown) => boolean);
 
 export function codeOf(error: unknown): string | undefined {
   const { code } = (error ?? {}) as { readonly code?: unknown };
@@ -25,10 +26,11 @@ export const isSystemError = (error: unknown): boolean => error instanceof Error
 
 /** Reports whether the error is one of those expected. */
 export function isOneOf(error: unknown, ...expected: readonly Expected[]): boolean {
-  return expected.some((one) => {
+  const matches = (one: Expected): boolean => {
     if (typeof one === 'string') return codeOf(error) === one;
     return one.prototype instanceof Error ? error instanceof one : (one as (error: unknown) => boolean)(error);
-  });
+  };
+  return readable(() => expected.some(matches)) ?? false;
 }
 
 /** Returns a handler that turns an expected error into undefined, and rethrows any other. */
@@ -36,6 +38,24 @@ export function ignoring(...expected: readonly [Expected, ...Expected[]]): (erro
   return (error) => {
     if (!isOneOf(error, ...expected)) throw error;
   };
+}
+
+/** Returns a handler that turns any error into undefined, and reports it unless it is expected. */
+export function reportUnless(
+  onError: (error: unknown, where: string) => void,
+  where: string,
+  ...expected: readonly Expected[]
+): (error: unknown) => undefined {
+  return (error) => {
+    if (!isOneOf(error, ...expected)) onError(error, where);
+  };
+}
+
+/** Like `reportUnless`, for the layers above a node, which have no log. It emits a warning of the process. */
+export function warnUnless(where: string, ...expected: readonly Expected[]): (error: unknown) => undefined {
+  const warn = (error: unknown): void =>
+    process.emitWarning(`${where}: ${messageOf(error)}`, { type: 'QuorateWarning', detail: stackOf(error) });
+  return reportUnless(warn, where, ...expected);
 }
 
 /** Returns the result of `run`, or undefined if it throws an expected error. */
@@ -51,7 +71,7 @@ export function attempt<T>(run: () => T, ...expected: readonly [Expected, ...Exp
  * Resolves when the promise has settled either way, and keeps its rejection from counting as unhandled. It is only for
  * a promise whose rejection somebody else receives, such as the last job of a queue, which its caller awaits.
  */
-export function whenSettled(promise: Promise<unknown> | undefined): Promise<void> {
+export function whenSettled(promise: PromiseLike<unknown> | undefined): Promise<void> {
   // biome-ignore lint/plugin/no-swallowed-errors: somebody else receives the rejection.
   return Promise.resolve(promise).then(nothing, nothing);
 }

@@ -93,33 +93,37 @@ export class QuorateError extends Error {
   }
 }
 
+/**
+ * Returns `read()`, or undefined if it throws. Applications can throw anything: `instanceof` fails for a revoked proxy,
+ * `String` for an object without a prototype, and any field may be a getter.
+ */
+export function readable<T>(read: () => T): T | undefined {
+  // biome-ignore lint/plugin/no-swallowed-errors: a getter or a proxy of the application may throw anything.
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
 /** Reports whether `error` is a `QuorateError` and, if `code` is given, whether it has that code. */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
-  try {
-    return error instanceof QuorateError && (code === undefined || error.code === code);
-  } catch {
-    return false; // `instanceof` throws for a revoked proxy, and applications can throw anything.
-  }
+  return readable(() => error instanceof QuorateError && (code === undefined || error.code === code)) ?? false;
 }
 
 /** Returns the message of any thrown value, even one that is not an `Error`. */
 export function messageOf(thrown: unknown): string {
-  try {
-    // Node reports a refused connection to a host with several addresses like this.
-    if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(ownMessageOf).join('; ');
-    return ownMessageOf(thrown);
-  } catch {
-    return 'something that cannot be read'; // An object without a prototype, for example.
-  }
+  // Node reports a refused connection to a host with several addresses like this.
+  const read = (): string =>
+    thrown instanceof AggregateError && thrown.message === ''
+      ? thrown.errors.map(ownMessageOf).join('; ')
+      : ownMessageOf(thrown);
+  return readable(read) ?? 'something that cannot be read';
 }
 
 /** Returns the stack of any thrown value, if it has one that can be read. */
 export function stackOf(thrown: unknown): string | undefined {
-  try {
-    return thrown instanceof Error ? thrown.stack : undefined;
-  } catch {
-    return undefined; // The stack is made on first use, which fails if the message cannot be converted to text.
-  }
+  return readable(() => (thrown instanceof Error ? thrown.stack : undefined));
 }
 
 /** The fields of a thrown object that are shown. Others may hold secrets, and messages reach logs and other nodes. */

@@ -1,4 +1,5 @@
 /** Copies the fields of an error as plain, bounded data without credentials, because errors reach logs and disks. */
+import { readable } from './errors.ts';
 import type { Value } from './value.ts';
 
 export type Fields = { readonly [name: string]: Value };
@@ -35,15 +36,6 @@ export function cutText(text: string, length: number): string {
   if (text.length <= length) return text.toWellFormed();
   const start = text.slice(0, Math.max(0, length - 1)).replace(/[\ud800-\udbff]$/, '');
   return (start.endsWith(gap) ? start : start + gap).toWellFormed();
-}
-
-/** Returns `read()`, or undefined if it throws, as getters and proxies may. */
-export function readable<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }
 
 export const fieldOf = (source: unknown, name: string | number): unknown =>

@@ -1,7 +1,7 @@
 /** The one form in which a thrown value is sent, stored and shown, and the way back to an `Error`. */
 import { PayloadWriter } from './encoding/payload-writer.ts';
-import { type ErrorCode, isDeclined, isQuorateError, messageOf, QuorateError } from './errors.ts';
-import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain, readable } from './thrown-fields.ts';
+import { type ErrorCode, isDeclined, isQuorateError, messageOf, QuorateError, readable } from './errors.ts';
+import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain } from './thrown-fields.ts';
 
 /**
  * A thrown value as plain data, of at most 16 KiB. It has no stack, no credentials and no instances of classes, such as

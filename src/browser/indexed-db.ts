@@ -1,4 +1,5 @@
 /** A page's persistent storage, which uses IndexedDB instead of files. All pages of one origin share it. */
+import { ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 
 const name = 'quorate';
@@ -14,7 +15,7 @@ export const write = (path: string, value: unknown): Promise<void> =>
 /** Runs `act` in a transaction, and resolves once it is durable. `act` may await only `done`. `path` is for errors. */
 export async function transact<T>(path: string, mode: IDBTransactionMode, act: (on: Stores) => Promise<T>): Promise<T> {
   try {
-    const transaction = await begin(mode).catch(() => begin(mode));
+    const transaction = (await begin(mode).catch(ignoring(DOMException))) ?? (await begin(mode));
     const complete = new Promise((resolve, reject) => {
       transaction.oncomplete = resolve;
       transaction.onabort = () => reject(transaction.error);

@@ -2,7 +2,10 @@
  * Tracks the lease of a lock that a node holds for this process, using this process's own clocks. This is needed
  * because a frozen node neither renews the lock nor reports its loss.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
+import { ignoring, warnUnless } from '../base/catching.ts';
+import { isQuorateError } from '../base/errors.ts';
 import type { ControlClient } from '../control/client.ts';
 
 /**
@@ -41,10 +44,10 @@ export class NodeLease {
   /** Resolves when the lease may have expired, or when `signal` aborts. */
   async ended(signal: AbortSignal): Promise<void> {
     for (let left = leftMs(this.#until); left > 0 && !signal.aborted; left = leftMs(this.#until)) {
-      // Errors can be ignored: if the node has lost the lock, it fails the request that acquired it.
-      if (!this.#isAsking) this.#ask().catch(() => undefined);
+      // If the node has lost the lock, it also fails the request that acquired it.
+      if (!this.#isAsking) this.#ask().catch(warnUnless('asking for the lease', isQuorateError));
       const waitMs = Math.min(left, Math.max(shortestPauseMs, left / questions));
-      await pause(waitMs, undefined, { signal }).catch(() => undefined);
+      await pause(waitMs, undefined, { signal }).catch(ignoring('ABORT_ERR'));
     }
   }
 

@@ -1,6 +1,8 @@
 /** Conformance suite for claims. */
+
 import assert from 'node:assert/strict';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { ignorePromise } from '../base/runtime/emitter.ts';
 import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
 import { eventually, failure, generousMs, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 
@@ -74,7 +76,7 @@ export const claimsConformance = suite<Subject>({
     await inLine(one, 2);
     const more = await two.coordination.claim(['a', 'b'], { ...mine, wait: false });
     assert.equal(more.held, true);
-    for (const waiting of [behind, further]) waiting.catch(() => undefined);
+    for (const waiting of [behind, further]) ignorePromise(waiting);
   },
 
   'a claim can be extended, and is released as a whole': async (subject) => {

@@ -1,6 +1,8 @@
 /** Conformance suite for locks, semaphores and elections. */
+
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ignoring } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Grants, Leader } from '../protocols/coordination/primitives/grants/grants.ts';
@@ -134,7 +136,9 @@ const lockCases: Cases<Subject> = {
     const names = numbers(60).map((number) => `held/${String(number).padStart(2, '0')}`);
     await Promise.all(names.map((name) => one.coordination.lock(name, patient)));
     const waiting = new AbortController();
-    const waits = two.coordination.lock('held/59', { ...patient, signal: waiting.signal }).catch(() => undefined);
+    const waits = two.coordination
+      .lock('held/59', { ...patient, signal: waiting.signal })
+      .catch(ignoring((error) => error === waiting.signal.reason));
     await inLine(one, 'held/59', 1);
     const all = (await two.coordination.held(patient)).filter(({ name }) => name.startsWith('held/'));
     assert.deepEqual(

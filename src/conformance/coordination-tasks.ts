@@ -1,6 +1,8 @@
 /** Conformance suite for task queues. */
+
 import assert from 'node:assert/strict';
 import { QuorateError } from '../base/errors.ts';
+import { ignorePromise } from '../base/runtime/emitter.ts';
 import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
 import { casesOfGroups, taken } from './coordination-tasks-groups.ts';
 import {
@@ -192,7 +194,7 @@ const holdingCases: Cases<Subject> = {
     await two.answer('a', { yes: true });
     assert.deepEqual(await asked, { yes: true });
     await failure('NOT_FOUND', two.answer('a', 1));
-    void first.askHuman('Now?').catch(() => undefined);
+    ignorePromise(first.askHuman('Now?')); // It ends when the task is given back.
     await eventually('it asks again', async () => (await two.get('a'))?.question === 'Now?');
     await first.giveBack();
     assert.equal(await two.take({ wait: false }), undefined);

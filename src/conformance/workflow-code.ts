@@ -1,7 +1,9 @@
 /** Conformance cases for races, errors, children and new beginnings in the code of a workflow. */
+
 import assert from 'node:assert/strict';
 import type { Flow } from '../agents/workflows/calls.ts';
 import type { WorkflowRun, Workflows } from '../agents/workflows/workflows.ts';
+import { ignoring } from '../base/catching.ts';
 import { NonRetryableError } from '../base/thrown.ts';
 import { type Cases, failure, generousMs, type MeshSubject, nodeAt } from './suite.ts';
 
@@ -81,7 +83,7 @@ export const codeCases: Cases<Subject> = {
       await flow.step('run tests', shaky, { input: { suite: 'all' }, retries: 1, backoffMs: 1 });
       await flow.sleep(-1);
       await flow.child('child', 1, { id: 'one' });
-      await flow.approve('publish', 'now?', { timeoutMs: 0.5 }).catch(() => undefined);
+      await flow.approve('publish', 'now?', { timeoutMs: 0.5 }).catch(ignoring('TIMED_OUT'));
     });
     await run.result(patient);
     const steps = await run.steps(patient);

@@ -63,8 +63,9 @@ export async function findNodes(directory?: string): Promise<FoundNodes> {
     try {
       answering.push(await connectControl(path));
     } catch (error) {
-      // Any other error means that the node has just stopped, or that the socket does not belong to a node.
-      if (isQuorateError(error) && error.data['silent'] === true) silent.push(path);
+      if (!isQuorateError(error, 'CONTROL_UNAVAILABLE')) throw error;
+      // Otherwise the node has just stopped, or the socket does not belong to a node.
+      if (error.data['silent'] === true) silent.push(path);
     }
   };
   await Promise.all(socketsInAll(directory === undefined ? controlDirectories() : [directory]).map(look));

@@ -4,10 +4,12 @@
  * The default parent directory is shared, so both client and server verify the directory's owner. Otherwise another
  * user could create it first and impersonate a node.
  */
+
 import { spawnSync } from 'node:child_process';
 import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
+import { isSystemError } from '../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
 
@@ -54,7 +56,8 @@ function canUse(temporary: string): boolean {
     const found = lstatSync(ownIn(temporary), { throwIfNoEntry: false });
     accessSync(found === undefined ? temporary : ownIn(temporary), constants.W_OK);
     return found === undefined || (found.isDirectory() && isOwn(found));
-  } catch {
+  } catch (error) {
+    if (!isSystemError(error)) throw error;
     return false;
   }
 }

@@ -1,8 +1,10 @@
 /** Listens for control connections at a path in the control directory: on a Unix socket, or on a named pipe. */
+
 import { once } from 'node:events';
 import { chmodSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
+import { isOneOf, isSystemError } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
 import { controlDirectories, prepareControlDirectory } from './directory.ts';
@@ -70,7 +72,8 @@ export function linkTo(path: string): string[] {
       prepareControlDirectory(directory);
       symlinkSync(path, link);
       return [link];
-    } catch {
+    } catch (error) {
+      if (!isOneOf(error, 'CONTROL_UNAVAILABLE', isSystemError)) throw error;
       return []; // The node works without it, and those commands report what is wrong with their directory.
     }
   });

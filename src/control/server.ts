@@ -9,9 +9,10 @@
 import { existsSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
+import { isSystemError, warnUnless } from '../base/catching.ts';
 import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
+import { isQuorateError } from '../base/errors.ts';
 import { isNodeId } from '../base/identity/node-id.ts';
-import { ignorePromise } from '../base/runtime/emitter.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
@@ -127,12 +128,15 @@ export async function serveControl<Custom>(
     const gone = { server, path };
     server = await open(wanted);
     path = wanted;
-    ignorePromise(gone.server.close());
+    gone.server.close().catch(warnUnless('closing the former control socket'));
     for (const old of [gone.path, ...links]) if (old !== path) rmSync(old, { force: true });
     links = link();
   };
   const look = setInterval(() => {
-    reopening = reopening.then(reopen).catch(() => undefined); // The next check retries.
+    // The next check retries.
+    reopening = reopening
+      .then(reopen)
+      .catch(warnUnless('reopening the control socket', 'CONTROL_UNAVAILABLE', isSystemError));
   }, lookEveryMs).unref();
 
   const close = async (): Promise<void> => {
@@ -151,7 +155,10 @@ export async function serveControl<Custom>(
     return stopping;
   };
   // An open socket would keep the process running, even after the mesh has stopped because of an error.
-  const unsubscribe = mesh.on('stopped', () => ignorePromise(stop()));
+  const unsubscribe = mesh.on(
+    'stopped',
+    () => void stop().catch(warnUnless('closing the control socket', isSystemError)),
+  );
   return {
     get path() {
       return path;
@@ -236,8 +243,10 @@ class ControlConnection {
     } catch (error) {
       try {
         await this.#send({ type: 'error', id, error: asWireError(error) });
-      } catch {
-        this.#socket.destroy(); // The error may contain values that cannot be encoded.
+      } catch (unsent) {
+        this.#socket.destroy();
+        // The error may contain values that cannot be encoded.
+        warnUnless('replying on the control socket', isQuorateError)(unsent);
       }
     } finally {
       abort.abort(); // Ends anything that the operation still holds, such as watches or a call in flight.
@@ -256,7 +265,7 @@ class ControlConnection {
       }
     } finally {
       // Releases what the operation holds. The request has ended, so there is no caller to report a failure to.
-      answers.return().catch(() => undefined);
+      answers.return().catch(warnUnless(`ending '${op}'`, isQuorateError, (error) => error === signal.reason));
     }
   }
 

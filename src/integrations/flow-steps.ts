@@ -1,4 +1,5 @@
 /** The calls that one tool loop of an agent framework makes in a workflow. */
+import { whenSettled } from '../base/catching.ts';
 import { type Flow, isQuorateError, QuorateError, type StepContext, type StepOptions } from '../index.ts';
 import type { Packing } from './packing.ts';
 
@@ -71,7 +72,7 @@ export class Live<Item> {
       hasEnded = true;
       this.#news.resolve();
     };
-    end.then(onEnd, onEnd);
+    void whenSettled(end).then(onEnd);
     while (!hasEnded || this.#items.length > 0) {
       await this.#news.promise;
       const items = this.#items;

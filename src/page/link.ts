@@ -1,5 +1,6 @@
 /** The connection to the node: one stream of changes, and single requests. The token is stored only for this tab. */
 
+import { whenSettled } from '../base/catching.ts';
 import { printable } from '../base/reporting/printable.ts';
 import type { Overview } from '../control/overview/overview.ts';
 
@@ -97,7 +98,7 @@ async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
       yield value;
     }
   } finally {
-    void reader.cancel().catch(() => undefined);
+    void whenSettled(reader.cancel()); // It fails only with the error that `read` has thrown.
   }
 }
 

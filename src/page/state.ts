@@ -1,4 +1,5 @@
 /** The state of the page: the latest overview, and a short history of numeric variables. */
+import { attempt } from '../base/catching.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { follow, type LinkState } from './link.ts';
 
@@ -43,11 +44,8 @@ export function start(draw: () => void): void {
     change({});
   }, 1_000);
   addEventListener('pagehide', () => {
-    try {
-      sessionStorage.setItem(historyKey, JSON.stringify([...series]));
-    } catch {
-      // The storage is full. The history is not essential.
-    }
+    // The storage may be full or forbidden. The history is not essential.
+    attempt(() => sessionStorage.setItem(historyKey, JSON.stringify([...series])), DOMException);
   });
 }
 
@@ -77,9 +75,5 @@ function add(name: string, value: number): void {
 }
 
 function stored(): [string, Point[]][] {
-  try {
-    return JSON.parse(sessionStorage.getItem(historyKey) ?? '[]');
-  } catch {
-    return [];
-  }
+  return attempt(() => JSON.parse(sessionStorage.getItem(historyKey) ?? '[]'), SyntaxError, DOMException) ?? [];
 }

@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { access, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { codeOf } from '../base/catching.ts';
+import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
 import { type FileLock, lockFile } from './file-lock.ts';
@@ -68,10 +68,7 @@ async function whyNotMade(path: string, cause: unknown): Promise<unknown> {
  * True may be stale, because a killed owner leaves its file behind.
  */
 export async function hasOwner(path: string): Promise<boolean> {
-  return access(join(path, ownerName)).then(
-    () => true,
-    () => false,
-  );
+  return (await stat(join(path, ownerName)).catch(ignoring(isSystemError))) !== undefined;
 }
 
 /** Reports whether the directory is certainly locked now. Unlike `lockDataDir`, it waits for no thread. */
@@ -80,7 +77,8 @@ export function isHeld(path: string): boolean {
     const lock = lockFile(join(path, lockName));
     lock?.release();
     return lock === undefined;
-  } catch {
+  } catch (error) {
+    if (!isSystemError(error) && sqliteResultOf(error) === undefined) throw error;
     return false; // `lockDataDir` mends the cause, or reports it.
   }
 }
@@ -160,17 +158,18 @@ function noFolder(error: unknown): string[] {
 
 /** Removes unused files left by a start or a compaction that was killed or ran out of disk space. */
 async function removeLeftovers(path: string): Promise<void> {
-  for (const name of await namesInDataDir(path).catch(() => [])) {
+  for (const name of (await namesInDataDir(path).catch(ignoring(isSystemError))) ?? []) {
     const file = join(path, name);
     // Only the owner of the lock writes a file of that name.
     const isLog = name.endsWith('.log.next');
-    if (isLog || (isTemporary(name) && (await isOld(file)))) await rm(file, { force: true }).catch(() => undefined);
+    if (isLog || (isTemporary(name) && (await isOld(file))))
+      await rm(file, { force: true }).catch(ignoring(isSystemError));
   }
 }
 
 /** Returns whether a temporary file is stale. A recent one may be a key that another process is still creating. */
 async function isOld(file: string): Promise<boolean> {
-  const found = await stat(file).catch(() => undefined);
+  const found = await stat(file).catch(ignoring(isSystemError));
   return found !== undefined && Math.abs(Date.now() - found.mtimeMs) > 60_000;
 }
 
@@ -183,8 +182,8 @@ async function locked(path: string, owner: string): Promise<FileLock> {
     const why = `${lockName} in it cannot be locked: ${message}. Choose a directory on a local disk`;
     throw unusable(path, sqliteResultOf(error) === undefined ? error : new Error(why, { cause: error }));
   }
-  const named = (await readFile(owner, 'utf8').catch(() => '')).trim();
-  const holder = named === '' ? 'another node' : named;
+  const named = await readFile(owner, 'utf8').catch(ignoring(isSystemError));
+  const holder = named?.trim() || 'another node';
   const message = `The data directory ${path} is in use by ${holder}. Stop it, or give this node a directory of its own.`;
   throw new QuorateError('DATA_DIR_LOCKED', message, { path, holder });
 }

@@ -1,6 +1,8 @@
 /** Locates the per-user directory for state that persists across processes. */
+
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { attempt, isSystemError } from '../base/catching.ts';
 import { systemOf } from '../base/system.ts';
 
 /** Returns a state directory inside `dataDir`, for a node that does not share state with others on its machine. */
@@ -28,9 +30,5 @@ export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessE
  * containers.
  */
 function homeDirectory(): string {
-  try {
-    return homedir();
-  } catch {
-    return '';
-  }
+  return attempt(homedir, isSystemError) ?? '';
 }

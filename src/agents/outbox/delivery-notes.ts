@@ -5,7 +5,9 @@
  * A restarted process therefore does not repeat an ended message, even if the zone could not remove it yet. The note
  * also shows the new host of a moved agent which nodes to ask for a receipt.
  */
+
 import * as v from 'valibot';
+import { attempt } from '../../base/catching.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -78,11 +80,8 @@ export class DeliveryNotes {
   }
 
   #write(key: string, value: Value): void {
-    try {
-      this.#entries.set(key, value);
-    } catch {
-      // This node has exceeded its storage quota. Delivery continues, because receivers detect duplicates.
-    }
+    // This node may have exceeded its storage quota. Delivery continues, because receivers detect duplicates.
+    attempt(() => this.#entries.set(key, value), 'LIMIT_EXCEEDED', 'PAYLOAD_TOO_LARGE', 'STOPPED');
   }
 
   #read(receiver: string): { readonly number: MessageNumber; readonly nodes: readonly NodeId[] } | undefined {

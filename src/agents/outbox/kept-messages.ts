@@ -3,14 +3,15 @@
  * their numbers, and cancels them when they have ended. It reads the queue only once, at startup.
  */
 
+import { reportUnless } from '../../base/catching.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
-import { pause } from '../../base/runtime/clock.ts';
+import { delay } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
-import { isRetryable } from '../../protocols/coordination/client/client.ts';
+import { isExpected, isRetryable } from '../../protocols/coordination/client/client.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import type { Tasks } from '../../protocols/coordination/primitives/tasks/tasks.ts';
@@ -45,7 +46,7 @@ export interface KeptMessagesParts<Item> {
   readonly outline: (item: Item) => Item;
   /** Returns false if nobody would send this message, in case the zone has removed it. It is then not loaded. */
   readonly mayBeOpen: (number: MessageNumber) => boolean;
-  readonly tools: Pick<CoordinationTools, 'epoch' | 'clock' | 'rng' | 'timeoutMs'>;
+  readonly tools: Pick<CoordinationTools, 'epoch' | 'clock' | 'rng' | 'timeoutMs' | 'onError'>;
   /**
    * Called for each stored message, in order. `isOver` means that the zone has removed the message, although an earlier
    * process may not have sent it.
@@ -166,16 +167,19 @@ export class KeptMessages<Item> {
   }
 
   async #work(): Promise<void> {
-    const { clock } = this.#parts.tools;
+    const { clock, onError } = this.#parts.tools;
     const { signal } = this.#stopping;
     const backoff = this.#newBackoff();
     while (!signal.aborted && !(this.#isRead && this.#additions.length === 0)) {
+      const isAdding = this.#isRead;
       try {
-        await (this.#isRead ? this.#add() : this.read());
+        await (isAdding ? this.#add() : this.read());
         backoff.reset();
       } catch (error) {
+        // The callers of `add` get its errors. Nobody may be waiting for a read.
+        if (!isAdding && !isExpected(error)) onError(error, 'reading the outbox');
         this.#refuseLate(error);
-        await pause(clock, backoff.next(), signal).catch(() => undefined);
+        await delay(clock, backoff.next(), signal);
       }
     }
   }
@@ -245,15 +249,17 @@ export class KeptMessages<Item> {
     while (this.#ended.size > 0 && !signal.aborted) {
       const some = [...this.#ended.entries().take(maxTogether)];
       try {
-        await settled().catch(() => undefined); // The health check reports a full disk.
+        // The health check reports a full disk.
+        await settled().catch(reportUnless(tools.onError, 'saving the outbox', 'DATA_DIR_UNUSABLE', 'STOPPED'));
         await Promise.all(some.map(([key]) => tasks.cancel(key, { signal })));
         for (const [key, onRemoved] of some) {
           this.#ended.delete(key);
           onRemoved?.();
         }
         backoff.reset();
-      } catch {
-        await pause(tools.clock, backoff.next(), signal).catch(() => undefined);
+      } catch (error) {
+        if (!isExpected(error)) tools.onError(error, 'removing messages from the outbox');
+        await delay(tools.clock, backoff.next(), signal);
       }
     }
   }

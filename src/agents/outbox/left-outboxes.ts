@@ -7,8 +7,10 @@
  * messages in flight, and the owner waits until the lock is free.
  */
 
+import { reportUnless } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { every } from '../../base/runtime/clock.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { Lock } from '../../protocols/coordination/primitives/grants/grants.ts';
@@ -26,7 +28,7 @@ const finishMs = 10_000;
 
 export interface LeftOutboxesParts {
   readonly coordination: Pick<Coordination, 'queues' | 'lock'>;
-  readonly tools: Pick<CoordinationTools, 'self' | 'zone' | 'clock'>;
+  readonly tools: Pick<CoordinationTools, 'self' | 'zone' | 'clock' | 'onError'>;
   readonly entries: Pick<SharedEntries, 'nodes' | 'onNodes' | 'zoneOf'>;
   /** Creates an outbox that sends on behalf of another node. */
   readonly make: (node: NodeId) => MeshOutbox;
@@ -49,7 +51,8 @@ export class LeftOutboxes {
     this.#parts = parts;
     const { tools, entries } = parts;
     // The read fails while the zone has no quorum. The next poll tries again.
-    const stopLooking = every(tools.clock, lookMs, () => this.#look().catch(() => undefined));
+    const report = reportUnless(tools.onError, 'looking for the outboxes of absent nodes', isExpected);
+    const stopLooking = every(tools.clock, lookMs, () => this.#look().catch(report));
     const leaveThoseThere = (): void => {
       if (this.#away.size === 0) return;
       for (const node of entries.nodes()) if (this.#away.delete(node)) void this.#leave(node);
@@ -92,9 +95,11 @@ export class LeftOutboxes {
   }
 
   async #take(node: NodeId): Promise<void> {
-    const { coordination, make } = this.#parts;
-    const lock = await coordination.lock(outboxOf(node), { scope: 'zone', wait: false }).catch(() => undefined);
-    if (lock === undefined) return; // Another node has taken it over.
+    const { coordination, tools, make } = this.#parts;
+    // `TIMED_OUT` means that another node has taken it over. No failure may hold up the other outboxes.
+    const report = reportUnless(tools.onError, 'taking over an outbox', 'TIMED_OUT', isExpected);
+    const lock = await coordination.lock(outboxOf(node), { scope: 'zone', wait: false }).catch(report);
+    if (lock === undefined) return;
     if (this.#isStopped || !this.#away.has(node)) return lock.release();
     const taken = { outbox: make(node), lock };
     this.#taken.set(node, taken);

@@ -7,6 +7,7 @@
  */
 
 import * as v from 'valibot';
+import { type Expected, reportUnless } from '../../base/catching.ts';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { encodeMessage } from '../../base/encoding/payload.ts';
@@ -314,7 +315,9 @@ export class MeshOutbox implements Outbox {
       const outcome = await sent.catch(async (error: unknown) => ({
         error,
         // The application gets the value back, unless the zone has lost it.
-        value: isTakenOver(error) ? undefined : await this.#valueOf(next).catch(() => undefined),
+        value: isTakenOver(error)
+          ? undefined
+          : await this.#valueOf(next).catch(this.#unless('GRANT_LOST', 'NOT_FOUND', 'STOPPED')),
       }));
       // Pending messages are sent after the next start.
       if (outcome === 'kept' || this.#stopping.signal.aborted) return;
@@ -412,6 +415,10 @@ export class MeshOutbox implements Outbox {
     this.#heardAt = now;
   }
 
+  #unless(...expected: readonly Expected[]): (error: unknown) => undefined {
+    return reportUnless(this.#parts.tools.onError, 'sending from the outbox', ...expected);
+  }
+
   #now(): readonly [number, number] {
     const { clock } = this.#parts.tools;
     return [clock.now(), clock.wallNow()];
@@ -459,7 +466,8 @@ export class MeshOutbox implements Outbox {
     const { number, item } = message;
     const { to, method } = item;
     const awake = messaging.wake(to, { signal: this.#stopping.signal });
-    const node = (await awake.then(() => registry.find(to)).catch(() => undefined))?.node;
+    // Whatever keeps a call from reaching the agent may pass before the message expires.
+    const node = (await awake.then(() => registry.find(to)).catch(this.#unless(isQuorateError)))?.node;
     if (node === undefined) return false;
     const value = await this.#valueOf(sending);
     // The ticket may name `node` too: the call follows an agent that moves away from there.
@@ -467,8 +475,10 @@ export class MeshOutbox implements Outbox {
     if (former.length > maxFormer) throw unknownOutcome(to, 'moved');
     try {
       await this.#notes.sending(receiver, number, node);
-    } catch {
-      return false; // The disk is full.
+    } catch (error) {
+      // The health check reports a full disk or feed.
+      this.#unless('DATA_DIR_UNUSABLE', 'LIMIT_EXCEEDED', 'STOPPED')(error);
+      return false;
     }
     const others = former.filter((other) => other !== node);
     if (others.some((other) => entries.standing(other) === 'silent'))

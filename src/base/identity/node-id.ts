@@ -30,13 +30,8 @@ export function nodeIdFromPublicKey(publicKey: Uint8Array): NodeId {
 
 /** Returns the raw public key in a node id, or undefined if the text is not the id of an Ed25519 key. */
 export function publicKeyFromNodeId(id: string): Uint8Array | undefined {
-  if (id.length < 48 || id.length > 56) return undefined;
-  let bytes: Uint8Array;
-  try {
-    bytes = base58btc.baseDecode(id);
-  } catch {
-    return undefined; // Not base58, so not a node id.
-  }
+  if (!/^[1-9A-HJ-NP-Za-km-z]{48,56}$/.test(id)) return undefined;
+  const bytes = base58btc.baseDecode(id);
   if (bytes.length !== prefix.length + publicKeyLength) return undefined;
   if (!prefix.every((byte, index) => bytes[index] === byte)) return undefined;
   return bytes.subarray(prefix.length);

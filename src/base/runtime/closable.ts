@@ -43,7 +43,7 @@ export function openedLater<T>(open: () => Promise<AsyncIterator<T>>): AsyncIter
     async next() {
       if (opened !== undefined) return (await (await opened)?.next()) ?? done;
       const opening = open();
-      opened = opening.catch(() => undefined);
+      opened = Promise.allSettled([opening]).then(([one]) => (one.status === 'fulfilled' ? one.value : undefined));
       return (await opening).next();
     },
     async return() {

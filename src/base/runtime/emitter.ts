@@ -2,6 +2,7 @@
  * Helpers for invoking application callbacks, such as listeners and loggers. An exception or a rejected promise in a
  * callback never reaches the caller and never ends the process.
  */
+import { whenSettled } from '../catching.ts';
 import { QuorateError } from '../errors.ts';
 
 export type Listener<T> = (event: T) => void;
@@ -20,9 +21,9 @@ export function callListener<Args extends unknown[]>(
   }
 }
 
-/** Suppresses the unhandled rejection if a callback that should be synchronous returned a promise. */
+/** Like `whenSettled`, without the wait. It takes any value, such as the answer of a callback that should be synchronous. */
 export function ignorePromise(answer: unknown): void {
-  if (isThenable(answer)) answer.then(undefined, () => undefined);
+  if (isThenable(answer)) void whenSettled(answer);
 }
 
 /** Wraps an async function so that callers need not await it: its promise never causes an unhandled rejection. */

@@ -1,4 +1,5 @@
 /** Waits that end on a signal or a timeout. They end only the wait: the work behind the promise continues. */
+import { whenSettled } from '../catching.ts';
 import type { Clock, Timer } from './clock.ts';
 
 /** Waits for a promise, but rejects with the signal's reason when that aborts first. */
@@ -32,11 +33,11 @@ export async function hasLeft(
   work: Promise<unknown>,
   unwanted: AbortSignal,
 ): Promise<void> {
-  const ended = work.then(
-    () => undefined,
-    () => undefined,
-  );
-  await untilAborted(ended, unwanted).catch(() => within(clock, heedMs, ended));
+  const ended = whenSettled(work);
+  await untilAborted(ended, unwanted).catch((error: unknown) => {
+    if (error !== unwanted.reason) throw error;
+    return within(clock, heedMs, ended);
+  });
 }
 
 /** An AbortController that aborts after `ms` with the result of `reason`, unless it is disposed first. */

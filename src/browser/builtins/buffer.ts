@@ -1,8 +1,5 @@
+import { attempt } from '../../base/catching.ts';
+
 export function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
+  return attempt(() => new TextDecoder('utf-8', { fatal: true }).decode(bytes), TypeError) !== undefined;
 }

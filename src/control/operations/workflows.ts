@@ -2,6 +2,7 @@
 
 import { userInfo } from 'node:os';
 import * as v from 'valibot';
+import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -29,11 +30,7 @@ const timeoutMs = timeout();
 
 /** Returns the user's name, or the user id if the user has no passwd entry, as in some containers. */
 function userName(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    return `user ${process.getuid?.()}`;
-  }
+  return attempt(() => userInfo().username, isSystemError) ?? `user ${process.getuid?.()}`;
 }
 
 /** Declares an operation that pauses, resumes or cancels a run, and returns its new status. */

@@ -3,16 +3,18 @@
  * is read every second. The validators are queried again two seconds after each reply.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
-import { pause, realClock } from '../../base/runtime/clock.ts';
+import { delay, realClock } from '../../base/runtime/clock.ts';
+import { endsNormally } from '../../base/runtime/closable.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';
 import { nothingHeld, readAgreement, readHeld } from './agreed.ts';
 import { CallLog } from './call-log.ts';
-import { concernsOf, workUnread } from './concerns.ts';
+import { concernOf, concernsOf, workUnread } from './concerns.ts';
 import {
   agentsOf,
   breakersOf,
@@ -24,7 +26,7 @@ import {
   storageOf,
   VariableReader,
 } from './known.ts';
-import type { Hold, Overview, Part } from './overview.ts';
+import type { Concern, Hold, Overview, Part } from './overview.ts';
 
 const lookMs = 1_000;
 const askMs = 2_000;
@@ -54,6 +56,9 @@ class Board {
   #held = nothingHeld;
   /** Why the latest read of the work failed. */
   #unread: string | undefined;
+  /** The polls that failed the last time, by what they read. */
+  readonly #failures = new Map<string, Concern>();
+  #concerns: readonly Concern[] = [];
   #seen = new Map<string, number>();
   #agentsChanged = true;
   #looking: AbortController | undefined;
@@ -101,11 +106,10 @@ class Board {
     const looking = new AbortController();
     this.#looking = looking;
     const { signal } = looking;
-    const repeat = async (look: () => unknown, ms: number): Promise<void> => {
+    const repeat = async (what: string, poll: () => unknown, ms: number): Promise<void> => {
       while (!signal.aborted) {
-        // A failed read, for example while the mesh is stopping, must not end the polling.
-        await (async () => look())().catch(() => undefined);
-        await pause(realClock, ms, signal).catch(() => undefined);
+        await this.#reporting(what, poll, signal);
+        await delay(realClock, ms, signal);
       }
     };
     const variables = new VariableReader();
@@ -117,13 +121,13 @@ class Board {
     };
     signal.addEventListener('abort', end, { once: true });
     this.#agentsChanged = true;
-    void this.#followAgents(signal);
+    void this.#reporting('the agents', () => this.#followAgents(signal), signal);
     this.#look(variables, calls);
     const asking = this.#ask(signal);
     this.#first = asking;
-    void repeat(() => this.#look(variables, calls), lookMs);
-    void asking.then(() => repeat(() => this.#ask(signal), askMs));
-    void repeat(() => this.#diagnose(signal), diagnoseMs);
+    void repeat('this node', () => this.#look(variables, calls), lookMs);
+    void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), askMs));
+    void repeat('the diagnosis', () => this.#diagnose(signal), diagnoseMs);
   }
 
   #stop(): void {
@@ -132,6 +136,25 @@ class Board {
     this.#first = undefined;
     // The next watcher must not see stale findings.
     this.#found = [];
+    this.#failures.clear();
+  }
+
+  /** Runs a poll. A failure does not end the polling, but is a concern until that poll succeeds: its parts are stale. */
+  async #reporting(what: string, poll: () => unknown, signal: AbortSignal): Promise<void> {
+    try {
+      await poll();
+      this.#failures.delete(what);
+    } catch (error) {
+      // If the mesh has stopped, watchers find out when their connection closes.
+      if (endsNormally(error, signal)) return;
+      const problem = `${what} cannot be read, so the overview is out of date: ${messageOf(error)}`;
+      this.#failures.set(what, concernOf(warn('overview', problem, "If this persists, check the node's log.")));
+      this.#showConcerns();
+    }
+  }
+
+  #showConcerns(): void {
+    this.#set('concerns', [...this.#failures.values(), ...this.#concerns]);
   }
 
   #look(variables: VariableReader, calls: CallLog): void {
@@ -209,7 +232,8 @@ class Board {
     const concerns = concernsOf([...findings, ...others], parts, now);
     // Other concerns usually say why the work cannot be read. Without any, it must not seem that all is well.
     const unread = this.#unread === undefined ? [] : [workUnread(this.#unread)];
-    this.#set('concerns', concerns.length > 0 ? concerns : concernsOf(unread, parts, now));
+    this.#concerns = concerns.length > 0 ? concerns : concernsOf(unread, parts, now);
+    this.#showConcerns();
     this.#set('isLooking', this.#found.length === 0);
   }
 
@@ -225,10 +249,6 @@ class Board {
   }
 
   async #followAgents(signal: AbortSignal): Promise<void> {
-    try {
-      for await (const _ of this.#mesh.registry.watch(undefined, { signal })) this.#agentsChanged = true;
-    } catch {
-      // The mesh has stopped. Watchers find out when their connection closes.
-    }
+    for await (const _ of this.#mesh.registry.watch(undefined, { signal })) this.#agentsChanged = true;
   }
 }

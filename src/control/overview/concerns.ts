@@ -27,7 +27,7 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
     ...ofRuns(parts),
     ...ofQueues(parts),
     ...ofSchedules(parts),
-    ...findings.filter(isConcern).map(ofFinding),
+    ...findings.filter(isConcern).map(concernOf),
     ...ofValidators(parts, findings),
     ...ofUnready(parts),
     ...ofMembers(parts),
@@ -56,7 +56,7 @@ function isConcern({ check, level, found }: Finding): boolean {
   return check !== 'refused' || /WRONG_|NOT_ALLOWED/.test(found);
 }
 
-function ofFinding({ level, found, advice, since }: Finding): Concern {
+export function concernOf({ level, found, advice, since }: Finding): Concern {
   return { sort: level === 'fail' ? 'broken' : 'doubtful', what: capital(found), advice, since };
 }
 

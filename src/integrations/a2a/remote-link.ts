@@ -127,7 +127,8 @@ export class Link {
     for (const [name, value] of Object.entries(added)) {
       try {
         headers.set(name, value);
-      } catch {
+      } catch (error) {
+        if (!(error instanceof TypeError)) throw error;
         // That error quotes the value.
         throw new QuorateError('INVALID_ARGUMENT', `The header '${name}' has characters that HTTP does not allow.`);
       }

@@ -2,9 +2,11 @@
  * Sends one message to a remote agent, and follows its task until it ends or asks. The message is never sent twice.
  * After a broken stream the task is polled, and a task that nobody waits for any more is cancelled.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SendMessageRequest, type StreamResponse, TaskState } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
+import { ignoring } from '../../base/catching.ts';
 import { limitedForMs, type QuorateError } from '../../base/errors.ts';
 import type { Link } from './remote-link.ts';
 import { Progress, plain } from './remote-progress.ts';
@@ -105,7 +107,7 @@ export class RemoteTask {
     for (let pauseMs = firstPollMs; !this.#isSettled; pauseMs = Math.min(1.5 * pauseMs, slowestPollMs)) {
       const waitMs = Math.max(pauseMs, Math.min(limitedForMs(this.#trouble?.error) ?? 0, reconnectMs));
       // An abort only ends the wait, and the next line reports it.
-      await sleep(waitMs, undefined, { signal }).catch(() => undefined);
+      await sleep(waitMs, undefined, { signal }).catch(ignoring('ABORT_ERR'));
       this.#signal.throwIfAborted();
       yield* this.#read(snapshot());
       if (this.#trouble !== undefined) this.#checkPatience(this.#trouble);

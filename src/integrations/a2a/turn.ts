@@ -187,7 +187,7 @@ class Outputs {
     this.#stored = Promise.all([this.#stored, this.#log.add({ type: 'output', run: this.#run, outputs })]).then(
       () => {},
     );
-    // The next `flush` or `end` reports it.
+    // biome-ignore lint/plugin/no-swallowed-errors: the next `flush` or `end` reports it.
     this.#stored.catch(() => {
       this.hasFailed = true;
     });

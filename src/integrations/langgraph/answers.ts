@@ -9,6 +9,7 @@
  * LangGraph tells a checkpointer of an answer only as it runs the node. But first it adds the answer to the list of
  * writes that it got from `getTuple`, and that is where this steps in.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
@@ -20,6 +21,7 @@ import {
 } from '@langchain/langgraph-checkpoint';
 import { LRUCache } from 'lru-cache';
 import { QuorateError } from '../../base/errors.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { digest } from '../rows.ts';
 import type { Saved, TaskRow, Thread } from './thread.ts';
 import type { Threads } from './threads.ts';
@@ -129,7 +131,7 @@ export class Answers {
       if (!spent.has(key)) {
         const written = this.#threads.write(thread.id, (now) => now.rows().compareAndSet(now.prefix + name, 0, true));
         // The call's next write reports a failure.
-        void Promise.allSettled([written]);
+        ignorePromise(written);
         this.#receipts.set(call, written);
         return false;
       }

@@ -1,4 +1,5 @@
 /** LangGraph's checkpointer. A checkpoint is one row, written after the values that it names, so it is whole or absent. */
+
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -15,6 +16,7 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
 import { LRUCache } from 'lru-cache';
+import { whenSettled } from '../../base/catching.ts';
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -150,7 +152,7 @@ export class MeshSaver extends BaseCheckpointSaver {
       this.#dump(runId === undefined ? metadata : { ...metadata, run_id: runId }),
       Promise.all(names.map((name) => (Object.hasOwn(newVersions, name) ? this.#dump(values[name]) : undefined))),
     ]);
-    await Promise.allSettled([answered]);
+    await whenSettled(answered);
     await this.#answers.receipt(threadId, config);
     const needsHistory = parent !== undefined && deltaChannelsOf(metadata).length > 0;
     const depth = await this.#threads.write(threadId, async (thread) => {

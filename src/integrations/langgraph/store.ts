@@ -4,6 +4,7 @@
  * LangGraph exports its rules for filters, field paths and namespace patterns only as part of `InMemoryStore`. So rows
  * are put through a temporary one, and both stores always mean the same by a query.
  */
+
 import {
   BaseStore,
   type IndexConfig,
@@ -17,6 +18,7 @@ import {
   type SearchOperation,
   validateNamespace,
 } from '@langchain/langgraph-checkpoint';
+import { whenSettled } from '../../base/catching.ts';
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import type { Mesh, StrongMap } from '../../index.ts';
@@ -150,7 +152,7 @@ export class MeshStore extends BaseStore {
         : Promise.all([vectors?.[at], this.#items.get(keyOf(put)), this.#namespaces.get(namespaceKey(put.namespace))]),
     );
     // Items and namespaces are listed in the order of their creation, so each step begins for all puts in their order.
-    await Promise.allSettled(prepared);
+    await Promise.all(prepared.map(whenSettled));
     const created = new Map<string, Promise<unknown>>();
     const ready = puts.map(async ({ namespace }, at) => {
       const [embedded = [], present, known] = (await prepared[at]) ?? [];
@@ -162,7 +164,7 @@ export class MeshStore extends BaseStore {
       }
       return { embedded, present };
     });
-    await Promise.allSettled(ready);
+    await Promise.all(ready.map(whenSettled));
     const now = new Date();
     return Promise.allSettled(
       puts.map(async (put, at) => {

@@ -8,8 +8,11 @@
  *   fence                         how often and how far the thread was pruned (prune.ts)
  *   p/…                           pins: what the writes in progress need
  */
+
 import { randomUUID } from 'node:crypto';
+import { warnUnless, whenSettled } from '../../base/catching.ts';
 import { invalid } from '../../base/checks/arguments.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import type { StrongMap } from '../../index.ts';
 import { digest, scan } from '../rows.ts';
 import { type Draft, type ValueCache, type ValueRow, Values } from './values.ts';
@@ -167,7 +170,7 @@ export class Thread implements Life {
     const key = `${this.prefix}p/${randomUUID()}`;
     const pinned = this.rows<Pin>().set(key, { values, parent: needs.parent, time: Date.now() });
     const stored = [pinned, ...drafts.map(({ store }) => store())];
-    await Promise.allSettled(stored);
+    await Promise.all(stored.map(whenSettled));
     try {
       await Promise.all(stored);
       const fence = (await this.rows<Fence>().get(`${this.prefix}fence`))?.value ?? unpruned;
@@ -183,7 +186,7 @@ export class Thread implements Life {
 
   /** The graph need not wait for this, nor fail with it: a pin that is left expires. */
   #unpin(key: string): void {
-    void Promise.allSettled([this.#map.delete(key)]);
+    this.#map.delete(key).catch(warnUnless('removing a pin of a thread', isQuorateError));
   }
 
   prefixOf(namespace: string): string {

@@ -2,6 +2,7 @@
  * Manages the background process that all of a user's repositories share: a node that also serves coding agents. It
  * starts on demand, outlives the terminal, and stops when the last repository is removed.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -13,7 +14,8 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
-import { QuorateError } from '../../base/errors.ts';
+import { ignoring, warnUnless } from '../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { version } from '../../base/version.ts';
 import { type ControlClient, connectControl } from '../../control/client.ts';
 import { isAlive } from '../../control/shell/process-state.ts';
@@ -192,7 +194,7 @@ export class Background {
   async #running(kept: Kept | undefined): Promise<Running | undefined> {
     const found = kept && (await nodeBehind(kept));
     if (found === undefined) return undefined;
-    const client = await connectControl(found.control).catch(() => undefined);
+    const client = await connectControl(found.control).catch(ignoring('CONTROL_UNAVAILABLE'));
     return { pid: found.pid, ...(client && { client }) };
   }
 
@@ -213,9 +215,11 @@ export class Background {
     }
   }
 
-  /** Restarts the process with its previous settings. Ignores failures, because the caller already reports an error. */
+  /** Restarts the process with its previous settings. If it does not start either, the caller's error suffices. */
   async #goOn(kept: Kept): Promise<void> {
-    const client = await this.#launch(kept, kept.joining, new AbortController().signal).catch(() => undefined);
+    const client = await this.#launch(kept, kept.joining, new AbortController().signal).catch(
+      warnUnless('restarting the previous process', isQuorateError),
+    );
     client?.close();
   }
 
@@ -255,7 +259,10 @@ const validators = v.object({
 
 /** Reports whether the mesh that was founded here now has only other validators, none of which is reachable. */
 async function isLeftBehind(client: ControlClient): Promise<boolean> {
-  const answer = await client.request('validators list').catch(() => undefined); // A new mesh has no validators yet.
+  // A new mesh has no validators yet.
+  const answer = await client
+    .request('validators list')
+    .catch(ignoring('NO_VALIDATORS', 'CONTROL_UNAVAILABLE', 'STOPPED'));
   const found = v.safeParse(validators, answer);
   if (!found.success) return false;
   const { self, set, health } = found.output;

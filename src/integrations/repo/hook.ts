@@ -3,7 +3,9 @@
  * cannot impersonate another session. An edit that cannot be checked is allowed with a warning, so that a user who has
  * stopped the node can keep working.
  */
+
 import * as v from 'valibot';
+import { warnUnless } from '../../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
@@ -100,7 +102,7 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   const withinMs = parsed.output.hook_event_name === 'Interrupt' ? interruptWithinMs : answerWithinMs;
   const released = releaseFinished(call, parsed.output, known, sessions);
   // A stopped node has released the claims anyway. An edit waits its turn behind the release.
-  const over = soon(released, withinMs).catch(() => undefined);
+  const over = soon(released, withinMs).catch(warnUnless('releasing claims', isQuorateError));
   if (event !== 'edit' || stoppedBy(parsed.output) !== undefined) {
     await over;
     const why = event === 'edited' ? known.unchecked : undefined;

@@ -3,6 +3,7 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
+import { ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { printableLines } from '../../base/reporting/printable.ts';
 import type { ControlClient } from '../../control/client.ts';
@@ -98,7 +99,7 @@ export async function showLive(
         drawn = text;
         height = heightOf(text, terminal.columns);
       }
-      await pause(lookEveryMs, undefined, { signal: over.signal }).catch(() => undefined);
+      await pause(lookEveryMs, undefined, { signal: over.signal }).catch(ignoring('ABORT_ERR'));
     }
   } finally {
     typed.close();

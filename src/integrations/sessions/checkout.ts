@@ -3,10 +3,12 @@
  * then its real path in that tree. A tree is an outermost checkout or a linked worktree. Submodules and nested
  * repositories are part of the tree around them, so that a claim on a folder covers them.
  */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, isAbsolute, join, posix } from 'node:path';
+import { isSystemError } from '../../base/catching.ts';
 import { expandBraces, overlap, parsePatterns } from '../../base/checks/path-patterns.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
@@ -209,7 +211,8 @@ function machine(): string {
   try {
     if (!existsSync(file)) draw(file);
     return readFileSync(file, 'utf8');
-  } catch {
+  } catch (error) {
+    if (!isSystemError(error)) throw error;
     return hostname(); // A sandbox may not let this process write there.
   }
 }

@@ -1,6 +1,8 @@
 /** What the naming of files asks of a machine. Tests pass the disks of other systems. */
+
 import { type Dirent, existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
+import { attempt, isSystemError } from '../../base/catching.ts';
 import { type System, systemOf } from '../../base/system.ts';
 
 /** Each question about a path is answered with undefined if the path is missing, unreadable or of another kind. */
@@ -15,15 +17,11 @@ export interface Disk {
   list(folder: string): readonly Pick<Dirent, 'name' | 'isDirectory'>[] | undefined;
 }
 
+/** A file that cannot be examined, or a path with a zero byte, still needs a name. */
 const orNothing =
   <T>(ask: (path: string) => T) =>
-  (path: string): T | undefined => {
-    try {
-      return ask(path);
-    } catch {
-      return undefined; // A file that cannot be examined still needs a name.
-    }
-  };
+  (path: string): T | undefined =>
+    attempt(() => ask(path), isSystemError, 'ERR_INVALID_ARG_VALUE', 'ERR_FS_FILE_TOO_LARGE', 'ERR_STRING_TOO_LONG');
 
 export const ownDisk: Disk = {
   system: systemOf(),

@@ -5,7 +5,8 @@
  * An agent may edit the files of its subagents, because it controls them and may have stopped them.
  */
 
-import { QuorateError } from '../../base/errors.ts';
+import { warnUnless, whenSettled } from '../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { few } from '../../control/text.ts';
 import type { HeldClaim, Session } from './session.ts';
 
@@ -89,7 +90,7 @@ export class Edits {
     const claim = await this.#session.holdNamed([...old.flatMap(({ paths }) => paths), ...files], 'edits it');
     this.#held = [...this.#held.filter((one) => !old.includes(one)), claim];
     // The new claim covers these files, so there is no need to wait. A stopped node has released them anyway.
-    for (const one of old) one.release().catch(() => undefined);
+    for (const one of old) one.release().catch(warnUnless('releasing a claim', isQuorateError));
   }
 
   /** Returns the smallest claims that together have at most `most` paths. */
@@ -106,7 +107,7 @@ export class Edits {
   /** Serializes the session's concurrent calls. */
   #next<T>(act: () => Promise<T>): Promise<T> {
     const result = this.#last.then(act);
-    this.#last = result.catch(() => undefined);
+    this.#last = whenSettled(result);
     return result;
   }
 }

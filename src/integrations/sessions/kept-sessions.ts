@@ -1,7 +1,9 @@
 /** Persists the claims of all sessions in a file, so that they survive a restart of the server. */
+
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import * as v from 'valibot';
+import { isOneOf, isSystemError, warnUnless } from '../../base/catching.ts';
 
 const texts = v.array(v.string());
 const session = v.object({
@@ -37,7 +39,8 @@ export class KeptSessions {
     try {
       const found = v.parse(content, JSON.parse(readFileSync(this.#file, 'utf8')));
       return Math.abs(found.bootedAt - bootedAt()) < clockErrorMs ? found.sessions : [];
-    } catch {
+    } catch (error) {
+      if (!isOneOf(error, isSystemError, SyntaxError, v.isValiError)) throw error;
       return []; // The file is missing, or a crash truncated it.
     }
   }
@@ -53,8 +56,9 @@ export class KeptSessions {
       rmSync(next, { force: true });
       writeFileSync(next, JSON.stringify({ bootedAt: bootedAt(), sessions }), { mode: 0o600, flag: 'wx' });
       renameSync(next, this.#file);
-    } catch {
+    } catch (error) {
       // Agents can keep working when the disk is full. They only lose their claims if the server restarts.
+      warnUnless('saving the sessions', isSystemError)(error);
     }
   }
 }

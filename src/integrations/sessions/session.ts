@@ -272,7 +272,7 @@ export class Session {
   close(): void {
     this.#client?.close();
     // A connection that is still being opened would otherwise keep its claims forever. Its caller gets any error.
-    this.#connecting?.then((client) => client.close()).catch(() => undefined);
+    ignorePromise(this.#connecting?.then((client) => client.close()));
   }
 
   async #during<T>(act: () => Promise<T>): Promise<T> {

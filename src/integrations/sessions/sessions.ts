@@ -2,6 +2,9 @@
  * The coding agent sessions of one server. A session's claims and tasks are released when the agent's process exits, or
  * when the session has been idle for too long.
  */
+
+import { warnUnless } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { isAlive } from '../../control/shell/process-state.ts';
 import { Checkout } from './checkout.ts';
 import { Edits } from './edits.ts';
@@ -171,7 +174,10 @@ export class Sessions {
       names.map((name) => session.checkout?.renamed(name) ?? name);
     const again = claims.map(({ paths: kept, purpose, isEdit }) => {
       const paths = renamed(kept);
-      return (isEdit ? edits.add(paths) : session.holdNamed(paths, purpose)).catch(() => session.lose(paths));
+      return (isEdit ? edits.add(paths) : session.holdNamed(paths, purpose)).catch((error: unknown) => {
+        warnUnless('restoring a claim', isQuorateError)(error);
+        session.lose(paths);
+      });
     });
     await Promise.all(again);
     session.lose(renamed(lost));

@@ -2,7 +2,9 @@
  * The paths that a text may stand for. Hooks and tools get what a model wrote, and each host corrects that in its own
  * way before it writes. Where hosts differ, all their readings count.
  */
+
 import { fileURLToPath } from 'node:url';
+import { attempt } from '../../base/catching.ts';
 import type { Disk } from './disk.ts';
 
 /** No host opens a longer path. */
@@ -45,11 +47,10 @@ export function readingsOf(text: string, folder: string, disk: Disk): readonly s
 function expanded(path: string, disk: Disk): string {
   if (/^~(\/|$)/.test(path)) return withSlashes(disk.home(), disk) + path.slice(1);
   if (!/^file:\//i.test(path)) return path;
-  try {
-    return withSlashes(fileURLToPath(path.replace(/[?#]/g, encodeURIComponent), { windows: isWindows(disk) }), disk);
-  } catch {
-    return path; // It is no address of a file on this machine.
-  }
+  const address = path.replace(/[?#]/g, encodeURIComponent);
+  // It may be no address of a file on this machine.
+  const file = attempt(() => fileURLToPath(address, { windows: isWindows(disk) }), TypeError, URIError);
+  return file === undefined ? path : withSlashes(file, disk);
 }
 
 /**
@@ -65,11 +66,7 @@ export function placesOf(path: string, folder: string, disk: Disk): readonly str
 
 /** Decodes escapes such as `%20`, as Gemini CLI does in every path. */
 export function decoded(path: string): string {
-  try {
-    return decodeURIComponent(path);
-  } catch {
-    return path; // A lone `%` is part of the name.
-  }
+  return attempt(() => decodeURIComponent(path), URIError) ?? path; // A lone `%` is part of the name.
 }
 
 /** Returns the nearest files below `folder` whose paths end with one of the relative paths in `readings`. */

@@ -2,8 +2,10 @@
  * Serves the dashboard page. Its static files are public. The `/ask` endpoint requires the token, runs an operation,
  * and streams each reply as a server-sent event. Only read operations are allowed, unless `mayChange` is set.
  */
+
 import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
+import { attempt } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { toJson } from '../../control/json.ts';
@@ -81,12 +83,10 @@ async function answerTo(
   { facts, mayChange }: Pick<DashboardOptions, 'mayChange'> & { readonly facts: Facts },
   streams: { open: number },
 ): Promise<Response> {
+  const text = await asked.text();
   const parsed = v.safeParse(
     request,
-    await asked
-      .text()
-      .then(readValue)
-      .catch(() => undefined),
+    attempt(() => readValue(text), SyntaxError, isQuorateError),
   );
   if (asked.method !== 'POST' || !parsed.success) return refused(400, 'Send {"operation": …, "input": {…}}.');
   const { operation, input } = parsed.output;

@@ -122,11 +122,12 @@ function heldOf<T>(
 
 function migrated<T>({ kind, migrate }: Definition<T>, value: Value, fromVersion: number): Checked<T> {
   if (migrate === undefined) return { ok: false, reason: `of version ${fromVersion}, and there is no \`migrate\`` };
+  // biome-ignore lint/plugin/no-swallowed-errors: the application's `migrate` may throw anything for remote input.
   try {
     const checked = kind.check(migrate(value, fromVersion));
     return checked.ok ? checked : { ok: false, reason: `of version ${fromVersion}, and not translated` };
   } catch {
-    // The application's `migrate` threw on remote input. Ignore the entry; `explain` shows the reason.
+    // Ignore the entry; `explain` shows the reason.
     return { ok: false, reason: `of version ${fromVersion}, and \`migrate\` failed on it` };
   }
 }

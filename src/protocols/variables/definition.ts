@@ -6,8 +6,10 @@
  * logical time and then node id, so nodes with the same view agree. A malicious member can claim a name first, or
  * back-date its definition to override one other node. It cannot override two nodes that agree.
  */
+
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
+import { attempt } from '../../base/catching.ts';
 import {
   checkOptions,
   custom,
@@ -217,12 +219,8 @@ function affectsFacts(affects: AffectedAgents): Value {
 
 /** Formats a value for messages. */
 export function textOf(value: Value): string {
-  try {
-    return shortened(JSON.stringify(value) ?? String(value));
-  } catch {
-    // `JSON.stringify` throws on a bigint.
-    return '(a structured value)';
-  }
+  // `JSON.stringify` throws on a bigint.
+  return attempt(() => shortened(JSON.stringify(value) ?? String(value)), TypeError) ?? '(a structured value)';
 }
 
 function shortened(text: string): string {

@@ -4,7 +4,9 @@
  *
  * Entries are untrusted, and malformed ones are ignored. Unknown fields are skipped, for forward compatibility.
  */
+
 import * as v from 'valibot';
+import { attempt } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -78,12 +80,8 @@ export function readDefinition(entry: Value): DefinitionEntry | undefined {
   const parsed = v.safeParse(definitionSchema, entry);
   if (!parsed.success) return undefined;
   const { n: version, s: facts, t: at } = parsed.output;
-  try {
-    return { version, facts, at, digest: digestOf(facts) };
-  } catch {
-    // Facts that decode but cannot be encoded have no digest, so no honest node can have them.
-    return undefined;
-  }
+  // Facts that decode but cannot be encoded have no digest, so no honest node can have them.
+  return attempt(() => ({ version, facts, at, digest: digestOf(facts) }), 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE');
 }
 
 export function writeContribution(contribution: ContributionEntry): Value {

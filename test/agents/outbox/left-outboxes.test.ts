@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { LeftOutboxes, type LeftOutboxesParts } from '../../../src/agents/outbox/left-outboxes.ts';
 import type { MeshOutbox } from '../../../src/agents/outbox/mesh-outbox.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Lock } from '../../../src/protocols/coordination/primitives/grants/grants.ts';
@@ -9,9 +10,18 @@ import { ManualClock } from '../../manual-clock.ts';
 
 const [self, idle] = [createIdentity().id, createIdentity().id];
 const minute = 60_000;
+let reported: unknown[];
+beforeEach(() => {
+  reported = [];
+});
+const failing = (error: Error) => () => Promise.reject(error);
 
 /** What node `self` sends for others, after so many minutes in which these outboxes had something in them. */
-async function takenAfter(minutes: number, left: readonly NodeId[], isLocked = false): Promise<readonly NodeId[]> {
+async function takenAfter(
+  minutes: number,
+  left: readonly NodeId[],
+  overrides: Partial<LeftOutboxesParts['coordination']> = {},
+): Promise<readonly NodeId[]> {
   const clock = new ManualClock();
   const taken: NodeId[] = [];
   const tasks = { waiting: 0, ready: 1, running: 0, asking: 0, done: 0, failed: 0, cancelled: 0 };
@@ -19,9 +29,10 @@ async function takenAfter(minutes: number, left: readonly NodeId[], isLocked = f
   const parts: LeftOutboxesParts = {
     coordination: {
       queues: async () => left.map((node) => ({ queue: `zone/z/outbox/${node}`, tasks })),
-      lock: async () => (isLocked ? Promise.reject(new Error('held')) : lock),
+      lock: async () => lock,
+      ...overrides,
     },
-    tools: { self, zone: 'z', clock },
+    tools: { self, zone: 'z', clock, onError: (error) => reported.push(error) },
     entries: { nodes: () => [self, idle], onNodes: () => () => undefined, zoneOf: () => 'z' },
     make: (node) => {
       taken.push(node);
@@ -56,7 +67,16 @@ test('a node that does nothing holds up what a device has left for a minute', as
 });
 
 test('one node sends at a time', async () => {
-  expect(await takenAfter(20, [lostOf(self)], true)).toEqual([]);
+  expect(await takenAfter(20, [lostOf(self)], { lock: failing(new QuorateError('TIMED_OUT', 'held')) })).toEqual([]);
+  expect(reported).toEqual([]);
+});
+
+test.each(['queues', 'lock'])('a failure of %s is reported, unless the zone has no quorum', async (call) => {
+  await takenAfter(11, [lostOf(self)], { [call]: failing(new QuorateError('NO_QUORUM', 'none')) });
+  expect(reported).toEqual([]);
+  const full = new QuorateError('LIMIT_EXCEEDED', 'full');
+  await takenAfter(11, [lostOf(self)], { [call]: failing(full) });
+  expect(new Set(reported)).toEqual(new Set([full]));
 });
 
 test('outboxes of invented nodes take little room', async () => {

@@ -1,5 +1,6 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
 
+import { reportUnless } from '../../../base/catching.ts';
 import { knownZone } from '../../../base/checks/time-zones.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -85,7 +86,7 @@ export class Limiters {
       this.#asked.get(limit) ??
       this.#tools.quotas
         ?.report({ limit, per, calendar, total: tokens, ...nothing })
-        .catch(() => undefined)
+        .catch(reportUnless(this.#tools.onError, 'reading a total', 'STOPPED', 'LIMIT_EXCEEDED', 'WRONG_VERSION'))
         .finally(() => this.#asked.delete(limit));
     if (asked === undefined) return undefined;
     this.#asked.set(limit, asked);
