@@ -4,18 +4,15 @@
  */
 
 import { createReducers } from '../agents/reducers.ts';
-import {
-  CoordinationMachine,
-  isOnRows,
-  type MachineStorage,
-  type Reducers,
-} from '../protocols/coordination/machine/machine.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/coordination/machine/machine.ts';
+import { newestFormat } from '../protocols/coordination/machine/snapshot.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
-import { formatMachine } from '../protocols/coordination/primitives/state-machines/format-machine.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { CommandContext } from '../protocols/pbft/application.ts';
 import type { RowTree } from '../storage/tree/row-tree.ts';
+import { declaredFormat } from './declaration.ts';
 import { converters, inFormat } from './reducers.ts';
 
 export class UpgradingMachine extends CoordinationMachine {
@@ -28,8 +25,8 @@ export class UpgradingMachine extends CoordinationMachine {
 
   override apply(command: Uint8Array, context: CommandContext): Uint8Array {
     const answer = super.apply(command, context);
-    const declared = this.declaredFormat();
-    if (declared > this.format) this.convert(declared, this.reducersFor(declared).filter(isOnRows), converters);
+    const declared = this.format < newestFormat ? this.declaredFormat(context.validators) : 0;
+    if (declared > this.format) this.convert(declared, this.reducersFor(declared), converters);
     return answer;
   }
 
@@ -37,10 +34,10 @@ export class UpgradingMachine extends CoordinationMachine {
     return inFormat(format, this.#freshReducers());
   }
 
-  /** Returns the newest format that all validators have declared, or 0. */
-  protected declaredFormat(): number {
+  /** Returns the newest format that the validators have agreed on, or 0. */
+  protected declaredFormat(validators: readonly NodeId[]): number {
     const machines = this.inMemory('machines');
-    return machines instanceof StateMachinesReducer ? machines.versionOf(formatMachine.name) : 0;
+    return machines instanceof StateMachinesReducer ? declaredFormat(machines, validators, this.format) : 0;
   }
 }
 

@@ -3,6 +3,7 @@ import { isOnRows, type Reducers } from '../protocols/coordination/machine/machi
 import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
 import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
+import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import { convertJournal } from './format-5/journal/convert.ts';
 import { JournalReducer } from './format-5/journal/reducer.ts';
 import { convertMaps, MapReducer } from './format-5/maps.ts';
@@ -33,6 +34,7 @@ export const converters: Record<string, Converter> = {
 /** Returns the reducers of a format, given fresh ones of today. */
 export function inFormat(format: number, today: Reducers): Reducers {
   if (format >= 7) return today;
+  for (const reducer of today) if (reducer instanceof StateMachinesReducer) reducer.hasReservedSlots = false;
   const in6 = replaced(today, inMemoryUpTo6(today));
   return format === 6 ? in6 : replaced(in6, inMemoryUpTo5()).filter((reducer) => !isOnRows(reducer));
 }

@@ -437,7 +437,7 @@ export class MeshOutbox implements Outbox {
         kind === 'task'
           ? {
               kind: 'tasks.add',
-              tasks: [await keptTaskCommand(tools, value as unknown as NewTask, origin, this.#stopping.signal)],
+              tasks: [keptTaskCommand(tools, value as unknown as NewTask, origin)],
             }
           : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value) };
       const command = { ...sending.command, queue, ...(this.#owner === undefined && { sent: number }) };

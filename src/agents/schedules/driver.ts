@@ -4,7 +4,7 @@
  * more. Two that act together do no harm, since a command names the version that it was computed for.
  */
 import * as v from 'valibot';
-import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import type { Value } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
@@ -124,7 +124,7 @@ export class ScheduleDriver {
       // In case the event about the call was lost.
       if (isCall && plan?.ticks.length !== 0) this.#duty?.[isAlarm(name) ? 'ringer' : 'caller'].wake();
     } catch (error) {
-      if (isExpected(error) || isQuorateError(error, 'WRONG_VERSION')) throw error;
+      if (isExpected(error)) throw error;
       const code = error instanceof QuorateError ? error.code : 'INVALID_ARGUMENT';
       const message = messageOf(error).slice(0, maxProblemLength).toWellFormed();
       const isNoted = accepted(await tools.client.submit({ kind: 'schedules.stall', name, version, code, message }));

@@ -71,7 +71,6 @@ export class MeshSchedules implements Schedules {
   async get(name: string, options?: OrderingOptions): Promise<ScheduleDetails | undefined> {
     checkCall('get', nameArguments, options, { name });
     const { client } = this.#tools;
-    if (!(await client.isUpgraded(options))) return undefined;
     for (;;) {
       const found = parseReply(foundSchedule, accepted(await client.query({ kind: 'schedules.get', name }, options)));
       if (found === undefined) return undefined;
@@ -88,8 +87,6 @@ export class MeshSchedules implements Schedules {
   async *list(options: ListSchedulesOptions = {}): AsyncGenerator<ScheduleStatus, void> {
     const { prefix, after, stalled, ...patience } = checkCall('list', listArguments, options);
     const { client } = this.#tools;
-    // Format 5 has no schedules.
-    if (!(await client.isUpgraded(patience))) return;
     const query = { kind: 'schedules.list', prefix, after, stalled };
     for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, patience)) {
       for (const schedule of schedules) {

@@ -127,7 +127,7 @@ export interface ListSchedulesOptions extends OrderingOptions {
 
 /**
  * The validators keep the schedules, so these outlive the process that set them. A name has 1 to 200 characters.
- * All methods reject like other calls to the validators, and with `WRONG_VERSION` until all of those are upgraded.
+ * All methods reject like other calls to the validators.
  */
 export interface Schedules {
   /**

@@ -101,7 +101,6 @@ export class StreamHandle<T> implements Stream<T> {
   async info(options?: OrderingOptions): Promise<StreamInfo | undefined> {
     checkCall('info', orderingArguments, options);
     const { client } = this.#parts.tools;
-    if (!(await client.isUpgraded(options))) return undefined;
     const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
     const found = parseReply(foundStream, accepted(answer));
     if (found === undefined) return undefined;
@@ -127,7 +126,6 @@ export class StreamHandle<T> implements Stream<T> {
 
   async #delete(command: { kind: string; reader?: string }, options: OrderingOptions | undefined): Promise<boolean> {
     const { client } = this.#parts.tools;
-    if (!(await client.isUpgraded(options))) return false;
     return parseReply(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
   }
 

@@ -100,8 +100,6 @@ export class MeshStreams implements Streams {
   async *#list(base: string, options: ListStreamsOptions = {}): AsyncGenerator<StreamStatus, void> {
     const { prefix, after, ...patience } = checkCall('list', listArguments, options);
     const { client } = this.#shared.tools;
-    // Format 5 has no streams.
-    if (!(await client.isUpgraded(patience))) return;
     const range = { prefix: base + prefix, after: after === undefined ? undefined : base + after };
     const query = { kind: 'streams.list', ...range, depth: base === '' ? 'any' : 'flat' };
     for await (const { streams } of client.pages(query, streamsPage, ({ next }) => next, patience))
@@ -110,7 +108,6 @@ export class MeshStreams implements Streams {
 
   async #deleteAll(prefix: string, depth: Depth, options: OrderingOptions | undefined): Promise<number> {
     const { client } = this.#shared.tools;
-    if (!(await client.isUpgraded(options))) return 0;
     let count = 0;
     let after: string | undefined;
     do {

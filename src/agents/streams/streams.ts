@@ -185,7 +185,7 @@ export interface ListStreamsOptions extends OrderingOptions {
   readonly after?: string | undefined;
 }
 
-/** A name has 1 to 400 characters. Writing and reading reject with `WRONG_VERSION` until all validators are upgraded. */
+/** A name has 1 to 400 characters. */
 export interface Streams {
   /** Returns a handle, without asking the validators. Throws `INVALID_ARGUMENT`. */
   get<T = unknown>(name: string, retention?: StreamRetention): Stream<T>;

@@ -190,7 +190,7 @@ export class Attempts {
       waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
       // A spent budget may hold a step for weeks. One note says so, however often the step asks.
       const showsLimit: boolean = limitedMs !== undefined && limitedMs >= noteAfterMs && !isLimitShown;
-      if ((counts || showsLimit) && this.#journal.isUpgraded) {
+      if (counts || showsLimit) {
         isLimitShown = showsLimit;
         await this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value });
       }

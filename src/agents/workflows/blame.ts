@@ -77,11 +77,10 @@ export class Blame {
     return this.#running.has(call);
   }
 
-  /** Format 5 has no notes, so there each loss counts. */
-  onEntry({ kind, call, name = '', value }: Entry, hasNotes: boolean): void {
+  onEntry({ kind, call, name = '', value }: Entry): void {
     this.#highest = Math.max(this.#highest, call ?? -1);
     if (kind === 'taken') this.#forgetNotes();
-    else if (kind === 'lost') this.#onLost(hasNotes);
+    else if (kind === 'lost') this.#onLost();
     // A note with a value is for people.
     else if (kind === 'began' && value === undefined) this.#onBegan(call, name);
     else if (kind === 'left') {
@@ -101,12 +100,12 @@ export class Blame {
     this.#isReplaying = false;
   }
 
-  #onLost(hasNotes: boolean): void {
+  #onLost(): void {
     for (const [call, name] of this.#running) {
       const losses = (this.#suspects.get(call)?.losses ?? Math.max(this.#losses, firstLosses)) + 1;
       this.#suspects.set(call, { call, name, losses });
     }
-    if (this.#isInCode || this.#running.size > 0 || !isSuspect(this.#losses) || !hasNotes) {
+    if (this.#isInCode || this.#running.size > 0 || !isSuspect(this.#losses)) {
       this.#losses += 1;
       this.isOnCode = this.#isInCode;
     }

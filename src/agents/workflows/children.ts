@@ -9,7 +9,6 @@ import { abandoned } from './attempts.ts';
 import { childIdTooLong, decoded, isUnstorable, waitsForItself } from './failures.ts';
 import { foundSchema, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
-import type { OwnJournal } from './own-journal.ts';
 import { type EndOf, type RunEnd, resultOf } from './run-result.ts';
 
 export interface Child {
@@ -42,13 +41,11 @@ export class Children {
   /** The ids of the runs that this run waits for. */
   readonly awaited = new Set<string>();
   readonly #parts: ChildrenParts;
-  readonly #journal: OwnJournal;
   /** Returns a signal that aborts when this node stops executing the parent. */
   readonly #over: () => AbortSignal;
 
-  constructor(parts: ChildrenParts, journal: OwnJournal, over: () => AbortSignal) {
+  constructor(parts: ChildrenParts, over: () => AbortSignal) {
     this.#parts = parts;
-    this.#journal = journal;
     this.#over = over;
   }
 
@@ -89,9 +86,8 @@ export class Children {
     });
   }
 
-  /** A run that existed before under the same id is not cancelled with this one. Format 5 does not name parents. */
-  async #isOwn({ id, isGenerated }: Child, signal: AbortSignal): Promise<boolean> {
-    if (!this.#journal.isUpgraded) return isGenerated;
+  /** A run that existed before under the same id is not cancelled with this one. */
+  async #isOwn({ id }: Child, signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
     const query = { kind: 'journal.get', id, details: true };
     const answer = await client.retry((within) => client.query(query, within), { signal, ...patience });

@@ -132,7 +132,7 @@ export class Execution {
     const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools, journal)];
     const { progress } = this;
     this.#jobs = new Jobs(parts, { journal, attempts, trial, progress, over, refuse: (why) => this.#refuse(why) });
-    this.children = new Children(parts, journal, () => over.share());
+    this.children = new Children(parts, () => over.share());
     [this.#journal, this.#attempts, this.#trial] = [journal, attempts, trial];
   }
 
@@ -144,10 +144,6 @@ export class Execution {
     return this.#ending.share();
   }
 
-  get isUpgraded(): boolean {
-    return this.#journal.isUpgraded;
-  }
-
   /** Steps wait for a slot, and none is running. So the run can move at no cost. */
   get isQueued(): boolean {
     return this.#attempts.isQueued;
@@ -156,7 +152,6 @@ export class Execution {
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
     const [journal, trial, over] = [this.#journal, this.#trial, this.#over];
-    if (!journal.isUpgraded) await journal.open();
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
@@ -220,10 +215,10 @@ export class Execution {
     await this.#journal.written();
   }
 
-  /** Drains, and gives the run back to the validators. In format 5 it stays with this node until its session ends. */
+  /** Drains, and gives the run back to the validators. */
   async handOver(to?: NodeId): Promise<void> {
     await this.drain();
-    if (this.isUpgraded) await this.write({ kind: 'left', ...(to !== undefined && { to }) });
+    await this.write({ kind: 'left', ...(to !== undefined && { to }) });
     this.stop(notOwner());
   }
 
@@ -422,7 +417,6 @@ export class Execution {
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
     if (this.#ending.aborted) void this.#deliver();
     else {
-      // Only format 6 refuses for lack of `storage`, and only it knows `holds`.
       const holds = why.cause?.what === 'storage' && { holds: true as const };
       const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
       void this.write(refusal).then(() => this.stop(new Error('This run is stuck.')));

@@ -37,24 +37,21 @@ export interface Obstacle {
   readonly was: string;
   /** Its name in the code. */
   readonly is?: string | undefined;
-  /** How many processes in a row exited while running this call. Only earlier releases write it. */
+  /** How many processes in a row exited while running this call. Only in stored journals. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
   readonly cause?: Cause;
 }
 
 interface Cause {
-  /** The limit that was reached. Undefined if the validators must be upgraded. */
+  /** The limit that was reached. A stored journal may lack it. */
   readonly what: string | undefined;
   readonly message: string;
 }
 
-const roomLimits: readonly unknown[] = ['storage', 'run-bytes', 'runs'];
-
-/** Returns whether the validators have no room for something, or cannot hold its size until they are upgraded. */
+/** Returns whether the validators have no room for something. */
 export const isUnstorable = (error: unknown): error is QuorateError =>
-  isQuorateError(error) &&
-  (error.code === 'LIMIT_EXCEEDED' ? roomLimits.includes(error.data['what']) : error.data['reason'] === 'not-upgraded');
+  isQuorateError(error, 'LIMIT_EXCEEDED') && error.data['what'] === 'storage';
 
 export const causeIn = (error: QuorateError): Cause => ({
   what: error.data['what'] as string | undefined,

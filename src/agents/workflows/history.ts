@@ -11,7 +11,7 @@ import { accepted } from './journal/refusals.ts';
 import { type Page, type ReadPage, readJournal } from './journal-pages.ts';
 import type { HistoryOptions, WorkflowEvent } from './workflows.ts';
 
-/** The most bytes of values in a history. No run in format 5 has more, so that is never asked for an outline. */
+/** The most bytes of values in a history. */
 const maxHistoryBytes = 16 << 20;
 
 export function historyOf(
@@ -21,20 +21,17 @@ export function historyOf(
   given: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
   const options = { signal: given.signal, timeoutMs: given.timeoutMs };
-  return readJournal(client, { id, sentences, options }, (read, details) => eventsIn(client, read, details, given));
+  return readJournal(client, { id, sentences, options }, (read) => eventsIn(client, read, given));
 }
 
 async function eventsIn(
   client: CommandClient,
   read: ReadPage,
-  details: boolean,
   { first, last, largeValues = true, ...options }: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
   const events: WorkflowEvent[] = [];
   let room = maxHistoryBytes;
-  // Format 5 cannot skip entries, but its runs are small.
-  let after: number | undefined =
-    last !== undefined && first === undefined && details ? await startOfLast(read, last) : 0;
+  let after: number | undefined = last !== undefined && first === undefined ? await startOfLast(read, last) : 0;
   while (after !== undefined && events.length !== first) {
     const page: Page = await read({ kind: room > 0 ? 'journal.read' : 'journal.outline', after });
     for (const { kind, at, node, name, tries, value: stored } of page.entries.filter((entry) => !isNote(entry))) {

@@ -101,7 +101,7 @@ export class Jobs {
       note?.(); // In this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
-      else void this.#writeOutcome(timed({ kind, value, tries, call, name }, tookMs));
+      else void this.#writeOutcome({ kind, value, tries, call, name, tookMs });
     });
     // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
     attempts.track(performing, isChild);
@@ -113,8 +113,8 @@ export class Jobs {
     key: string,
     isUndo: boolean,
     unwanted: WideAbort,
-  ): Promise<Tried & { readonly tookMs: number | undefined; readonly note: (() => void) | undefined }> {
-    const { attempts, journal, progress, trial } = this.#parts;
+  ): Promise<Tried & { readonly tookMs: number; readonly note: (() => void) | undefined }> {
+    const { attempts, progress, trial } = this.#parts;
     const { slowSteps } = this.#run;
     const { clock } = this.#run.tools;
     let since: number | undefined;
@@ -123,7 +123,7 @@ export class Jobs {
       if (!unwanted.aborted) this.#note(call, name, { ...shown, agoMs: elapsedMs() });
     };
     const onBegin: Job['onBegin'] = () => {
-      if (since === undefined && !isUndo && journal.isUpgraded) slowSteps.watch(note);
+      if (since === undefined && !isUndo) slowSteps.watch(note);
       since ??= clock.now();
       if (isChild && isUndo) trial.onChild();
       return isChild ? undefined : trial.onAttempt(call, name, isUndo);
@@ -133,7 +133,7 @@ export class Jobs {
       const job = { options, call, key, name, run, isChild, isUndo, earlier, onBegin };
       const { kind, value, tries, error } = await attempts.try(job, unwanted);
       const isDue = shown !== undefined && slowSteps.forget(note);
-      const tookMs = journal.isUpgraded ? elapsedMs() : undefined;
+      const tookMs = elapsedMs();
       return { kind, value, tries, error, tookMs, note: isDue ? note : undefined };
     } finally {
       slowSteps.forget(note);
@@ -141,7 +141,7 @@ export class Jobs {
   }
 
   noteSleep(call: number, ms: number): void {
-    if (ms >= noteAfterMs && this.#parts.journal.isUpgraded) this.#note(call, 'sleep', { agoMs: 0 });
+    if (ms >= noteAfterMs) this.#note(call, 'sleep', { agoMs: 0 });
   }
 
   #note(call: number, name: string, shown: Shown): void {
@@ -196,14 +196,8 @@ export class Jobs {
       trial.blame.isGuilty && !undo.isChild
         ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.blame.losses)), tookMs: undefined }
         : await this.#try(call, { ...undo, name, run }, key, true, over);
-    await this.#writeOutcome(timed({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value }, tookMs));
+    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, tookMs });
   }
-}
-
-/** Format 5 refuses the field, even if it is undefined. */
-function timed(outcome: Written & { kind: 'done' | 'failed' | 'undone' | 'notUndone' }, tookMs?: number): Written {
-  if (tookMs !== undefined) outcome.tookMs = tookMs;
-  return outcome;
 }
 
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */

@@ -16,11 +16,10 @@ const maxReadings = 3;
 export async function readJournal<T>(
   client: CommandClient,
   { id, sentences, options }: { id: string; sentences: ErrorMessages; options: OrderingOptions | undefined },
-  use: (read: ReadPage, hasOutlines: boolean) => Promise<T>,
+  use: (read: ReadPage) => Promise<T>,
 ): Promise<T> {
-  const details = (await client.isUpgraded(options)) && { details: true };
   const ask: ReadPage = async (query) =>
-    parseReply(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
+    parseReply(entriesSchema, accepted(await client.query({ id, details: true, ...query }, options), sentences));
   for (let reading = 0; reading < maxReadings; reading++) {
     let first: { readonly index: number; readonly at: number | undefined } | undefined;
     let [pages, isCut] = [0, false];
@@ -31,10 +30,10 @@ export async function readJournal<T>(
       isCut ||= page.entries.length === 0;
       return page;
     };
-    const result = await use(read, details !== false);
+    const result = await use(read);
     if (first === undefined || pages === 1) return result;
     // The entries of a later run have later times.
-    const again = await ask({ kind: details ? 'journal.outline' : 'journal.read', after: first.index });
+    const again = await ask({ kind: 'journal.outline', after: first.index });
     if (!isCut && again.entries[0]?.at === first.at) return result;
   }
   const text = `Run '${id}' began anew each time that its journal was read. Try again, or pause it first.`;

@@ -10,7 +10,7 @@ import {
   orderingArguments,
   orderingOptions,
 } from '../../protocols/coordination/client/arguments.ts';
-import { isExpected, type RetryOptions } from '../../protocols/coordination/client/client.ts';
+import type { RetryOptions } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import type { Flow } from './calls.ts';
@@ -30,9 +30,6 @@ import type {
   Workflows,
 } from './workflows.ts';
 
-/** How often a node that only starts runs asks whether a group in format 5 has been upgraded, in milliseconds. */
-const askFormatMs = 10_000;
-
 const startArguments = v.object({ workflow: givenName, id: v.optional(givenName), ...orderingOptions });
 const listArguments = v.object({
   workflow: v.optional(givenName),
@@ -48,7 +45,6 @@ export class MeshWorkflows implements Workflows {
   readonly #handles: HandleParts;
   /** The number in the last id that was generated. */
   #lastId: number | undefined;
-  #askedFormatAt = Number.NEGATIVE_INFINITY;
 
   constructor(tools: CoordinationTools, warn: (message: string) => void = () => undefined) {
     const stopping = new AbortController();
@@ -93,7 +89,6 @@ export class MeshWorkflows implements Workflows {
     const isGenerated = options.id === undefined;
     const bytes = encodeInput('The input of a workflow', input);
     await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false }, patience);
-    if (isGenerated) this.#learnFormat();
     return this.get<Result>(id);
   }
 
@@ -103,30 +98,17 @@ export class MeshWorkflows implements Workflows {
     return `${workflow.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
   }
 
-  /** Lets later starts say that their ids are generated. No start waits for that. */
-  #learnFormat(): void {
-    const { client, clock, onError } = this.#tools;
-    if (client.isKnownUpgraded || clock.now() < this.#askedFormatAt + askFormatMs) return;
-    this.#askedFormatAt = clock.now();
-    client.isUpgraded({ signal: this.#handles.stopping }).catch((error: unknown) => {
-      if (!isExpected(error)) onError(error, 'starting runs of workflows');
-    });
-  }
-
   async #start(started: Child, patience: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
     const { id, workflow, input, isGenerated, isUndoable } = started;
     const { client, telemetry } = this.#tools;
-    // Nobody else starts a run whose id this call has made up.
-    const isSure = client.isKnownUpgraded || (isGenerated && parent === undefined);
-    const stored = isSure ? input : await client.comparable(input, patience);
     const onAnswer = this.#worker.claim(started);
     const command = {
       kind: 'journal.start',
       id,
       workflow,
-      input: stored,
+      input,
       ...(parent !== undefined && { parent }),
-      ...(isGenerated && client.isKnownUpgraded && { generated: true }),
+      ...(isGenerated && { generated: true }),
       ...(isUndoable && { undoable: true }),
       ...(onAnswer !== undefined && { claim: true }),
     };

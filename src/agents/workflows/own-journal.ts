@@ -66,8 +66,6 @@ const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(en
 const patience = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
 const refusalsOf = (id: string): ErrorMessages => ({
   STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
-  LIMIT_EXCEEDED: () =>
-    'The journals of workflows are full: they hold 16 MiB until every validator runs this release. Cancel some runs, or upgrade the remaining validators.',
 });
 
 export class OwnJournal {
@@ -81,21 +79,9 @@ export class OwnJournal {
   #page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
   #writing: PromiseWithResolvers<void> | undefined;
   #reading: Promise<void> | undefined;
-  #isUpgraded = false;
 
   constructor(parts: OwnJournalParts) {
     this.#parts = parts;
-  }
-
-  /** Format 5 has neither notes nor outlines. */
-  get isUpgraded(): boolean {
-    this.#isUpgraded ||= this.#parts.tools.client.isKnownUpgraded;
-    return this.#isUpgraded;
-  }
-
-  /** Finds out the format, which a node that has only just joined does not know yet. */
-  async open(): Promise<void> {
-    this.#isUpgraded = (await this.#persist((within) => this.#parts.tools.client.isUpgraded(within))) === true;
   }
 
   /** Resolves when this entry and all earlier ones are in the journal or dropped, or `over` has aborted. */
@@ -158,7 +144,7 @@ export class OwnJournal {
 
   async #readOn(within: OrderingOptions): Promise<void> {
     for (let from: number | undefined = this.entries.length; from !== undefined; ) {
-      const isOutline = this.#heldBytes > maxHeldBytes && this.isUpgraded;
+      const isOutline = this.#heldBytes > maxHeldBytes;
       const page = await this.#readPage(isOutline ? 'journal.outline' : 'journal.read', from, within);
       this.learn(from, page.entries);
       from = page.next;
@@ -181,7 +167,7 @@ export class OwnJournal {
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
     const { tools, id, token } = this.#parts;
-    const query = { kind, id, after, ...(this.isUpgraded && { details: true, token }) };
+    const query = { kind, id, after, details: true, token };
     return parseReply(entriesSchema, accepted(await tools.client.query(query, within)));
   }
 

@@ -135,7 +135,7 @@ export class OwnedRuns {
         while ((tokens.at(-1) ?? Number.POSITIVE_INFINITY) <= after) tokens.pop();
         after = Math.max(after, Math.min((tokens.at(-1) ?? Number.POSITIVE_INFINITY) - 1, highest));
       }
-      const query = { kind: 'journal.owned', node, after, ...(client.isKnownUpgraded && { known: highest }) };
+      const query = { kind: 'journal.owned', node, after, known: highest };
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = parseReply(ownedSchema, accepted(answer));

@@ -120,8 +120,8 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
       checkCall('approve', orderingArguments, options);
       const approval: Approval = typeof decision === 'boolean' ? { approved: decision } : decision;
       const value = checked(approvalSchema, approval);
-      const send = (to: string): Promise<void> => control('approve', options, to, value);
-      await answerQuestion(reader, { id, name, send, isUpgraded: await client.isUpgraded(options) }, options);
+      const send = (): Promise<void> => control('approve', options, name, value);
+      await answerQuestion(reader, { id, name, send }, options);
     },
     async rerun(options = {}) {
       checkCall('rerun', rerunArguments, options);
@@ -148,7 +148,7 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
     topic: runTopic(id),
     signal: firstOf(stopping, unwanted),
     async read(within) {
-      const { head, outcome } = await reader.glance(id, { signal: within });
+      const { head, outcome } = await reader.find(id, { signal: within });
       if (head.endedAt !== undefined || head.state === 'stuck') {
         return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
       }
@@ -185,7 +185,6 @@ async function* statusesOf(parts: HandleParts, id: string, signal: AbortSignal):
   }
 }
 
-/** The same before and after the group is upgraded. */
 const newsIn = ({ version, state, node, startedAt, continued = 0, asks = [] }: Head): Uint8Array =>
   encodeValue([version, state, node, startedAt, continued, asks.map(([id]) => id)]);
 
@@ -207,7 +206,7 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions): Pro
       return `Run '${id}' has not ended, and is not stuck. Wait for its result, or cancel it, and then run it again.`;
     if (reason === 'awaited')
       return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
-    return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or an earlier release has dropped its result. Run it again too, with from: ${step}.`;
+    return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or its result was not kept. Run it again too, with from: ${step}.`;
   };
   accepted(await client.repeat(command, patience), {
     ...sentences,

@@ -8,18 +8,15 @@ import type { CommandClient } from '../../protocols/coordination/client/client.t
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { decoded } from './failures.ts';
-import { entriesOf, loadIfKept } from './history.ts';
+import { loadIfKept } from './history.ts';
 import {
   definedSchema,
-  type Entry,
   foundSchema,
   type Head,
   listSchema,
-  maxWaitsShown,
   questionSchema,
   versionsSchema,
 } from './journal/commands.ts';
-import { waitIdOf } from './journal/questions.ts';
 import { accepted } from './journal/refusals.ts';
 import { stuckError } from './run-result.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from './workflows.ts';
@@ -34,12 +31,6 @@ const sentences: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
 /** The same warning is not repeated until this many others were logged. */
 const maxWarnings = 100;
 
-/** A wait of a run in format 5, which has to be found in the journal. */
-export interface FormerWait extends Entry {
-  readonly id: string;
-  isOpen: boolean;
-}
-
 export class RunReader {
   readonly #client: CommandClient;
   readonly #warn: (message: string) => void;
@@ -50,16 +41,9 @@ export class RunReader {
     this.#warn = warn;
   }
 
-  /** Takes one query. The head has details if the group is known to be upgraded. */
-  async glance(id: string, options: Patience): Promise<Found> {
-    const query = { kind: 'journal.get', id, ...(this.#client.isKnownUpgraded && { details: true }) };
-    return parseReply(foundSchema, accepted(await this.#client.query(query, options), sentences));
-  }
-
   async find(id: string, options: Patience): Promise<Found> {
-    await this.#client.isUpgraded(options);
-    const found = await this.glance(id, options);
-    return { ...found, head: await this.#withIds(found.head, options) };
+    const answer = await this.#client.query({ kind: 'journal.get', id, details: true }, options);
+    return parseReply(foundSchema, accepted(answer, sentences));
   }
 
   async statusOf({ head, outcome }: Found, largeValues: boolean, options: Patience): Promise<WorkflowStatus> {
@@ -75,19 +59,19 @@ export class RunReader {
     ...options
   }: ListRunsOptions & { limit: number }): Promise<WorkflowStatus[]> {
     const client = this.#client;
-    const more = (await client.isUpgraded(options)) && { details: true, state };
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
       ...(open !== undefined && { open }),
-      ...more,
+      details: true,
+      state,
     };
     const found: WorkflowStatus[] = [];
     const unserved = new Map<string, string>();
     for await (const { runs } of client.pages(query, listSchema, ({ next }) => next, options)) {
-      for (const head of runs.filter((one) => one.state === (state ?? one.state))) {
+      for (const head of runs) {
         const reason = await this.#reasonInList(head, unserved, options);
-        if (found.push(statusOf(await this.#withIds(head, options), reason)) === limit) return found;
+        if (found.push(statusOf(head, reason)) === limit) return found;
       }
     }
     return found;
@@ -126,46 +110,17 @@ export class RunReader {
 
   async #whyUnserved({ workflow, version }: Head, options: Patience): Promise<string> {
     const client = this.#client;
-    const ranges = (await client.isUpgraded(options))
-      ? parseReply(versionsSchema, accepted(await client.query({ kind: 'journal.versions', workflow }, options)))
-      : undefined;
-    const names = ranges?.length ? [workflow] : await this.defined(options);
+    const answer = await client.query({ kind: 'journal.versions', workflow }, options);
+    const ranges = parseReply(versionsSchema, accepted(answer));
+    const names = ranges.length ? [workflow] : await this.defined(options);
     if (!names.includes(workflow)) {
       return `No live node defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
     }
-    if (version !== undefined && !ranges?.some(([since, latest]) => since <= version && version <= latest)) {
-      const others = ranges?.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
+    if (version !== undefined && !ranges.some(([since, latest]) => since <= version && version <= latest)) {
+      const others = ranges.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
       return `No live node defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
     }
-    return `No node that defines workflow '${workflow}' has taken the run yet. If that lasts, they all run an earlier release, which cannot execute it: upgrade one.`;
-  }
-
-  /** Returns all waits of a run in format 5, in order. */
-  async formerWaits(id: string, options: Patience): Promise<readonly FormerWait[]> {
-    const waits = new Map<number | undefined, FormerWait>();
-    let [index, startedAt] = [0, 0];
-    for await (const entry of entriesOf(this.#client, { kind: 'journal.read', id }, sentences, options)) {
-      const { kind, call, at } = entry;
-      if (kind === 'started') startedAt = at;
-      const known = waits.get(call);
-      if (known !== undefined) known.isOpen &&= kind === 'waits';
-      else if (kind === 'waits' && call !== undefined) {
-        waits.set(call, { ...entry, id: waitIdOf({ id, startedAt }, index), isOpen: true });
-      }
-      index += 1;
-    }
-    return [...waits.values()];
-  }
-
-  /** In format 5, takes the waits from the journal, so that each id belongs to the question beside it. */
-  async #withIds(head: Head, options: Patience): Promise<Head> {
-    if (head.asks !== undefined || head.waits.length === 0) return head;
-    const open = (await this.formerWaits(head.id, options)).filter(({ isOpen }) => isOpen).slice(0, maxWaitsShown);
-    return {
-      ...head,
-      waits: open.map(({ name = '', at, value }) => [name, at, value as Uint8Array | undefined]),
-      asks: open.map(({ id }) => [id, 0]),
-    };
+    return `No node that defines workflow '${workflow}' has taken the run yet.`;
   }
 
   /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */

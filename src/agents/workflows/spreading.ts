@@ -52,7 +52,7 @@ export class Spreading {
     const crowded = (): readonly Definition[] => definitions().filter(({ slots }) => slots.hasWaiters);
     this.#isAsking = true;
     try {
-      for (const definition of tools.client.isKnownUpgraded ? crowded() : []) {
+      for (const definition of crowded()) {
         // The latest would wait longest.
         const queued = runsOf(definition)
           .filter(({ execution }) => execution.isQueued)

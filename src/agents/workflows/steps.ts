@@ -43,19 +43,17 @@ export async function stepsOf(
 ): Promise<readonly WorkflowStep[]> {
   const wanted = checkCall('steps', stepsArguments, given);
   const options = { signal: given.signal, timeoutMs: given.timeoutMs };
-  return readJournal(client, { id, sentences, options }, (read, details) => stepsIn(client, read, details, wanted));
+  return readJournal(client, { id, sentences, options }, (read) => stepsIn(client, read, wanted));
 }
 
 async function stepsIn(
   client: CommandClient,
   read: ReadPage,
-  details: boolean,
   { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
 ): Promise<readonly WorkflowStep[]> {
   const drafts = new Map<number, Draft>();
   for (let after: number | undefined = 0; after !== undefined; ) {
-    // Format 5 has no outlines, but its runs are small.
-    const { entries, next }: Page = await read({ kind: details ? 'journal.outline' : 'journal.read', after });
+    const { entries, next }: Page = await read({ kind: 'journal.outline', after });
     for (const [at, entry] of entries.entries()) {
       if ((entry.call ?? -1) + 1 < before) note(drafts, entry, after + at);
     }

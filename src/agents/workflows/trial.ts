@@ -38,11 +38,11 @@ export class Trial {
   }
 
   get #isSuspect(): boolean {
-    return isSuspect(this.blame.losses) && this.#journal.isUpgraded;
+    return isSuspect(this.blame.losses);
   }
 
   onEntry(entry: Entry): void {
-    this.blame.onEntry(entry, this.#journal.isUpgraded);
+    this.blame.onEntry(entry);
     if (this.#current !== undefined && !this.#isSuspect && entry.kind !== 'began') this.end();
   }
 
@@ -69,7 +69,7 @@ export class Trial {
 
   /** Call it before each attempt of a step or an undo. The attempt must wait for a promise that it returns. */
   onAttempt(call: number, name: string, isUndo: boolean): Promise<void> | undefined {
-    const isOverdue = !isUndo && this.blame.isOverdue(call) && this.#journal.isUpgraded;
+    const isOverdue = !isUndo && this.blame.isOverdue(call);
     if (!(this.#isSuspect || isOverdue) || this.blame.isRunning(call)) return undefined;
     this.#isPastCode = true;
     return this.#journal.write({ kind: 'began', call, name });

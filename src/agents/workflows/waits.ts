@@ -111,7 +111,7 @@ export class Wait implements Stake {
               call,
               name,
               value: question,
-              ...(execution.isUpgraded && timeoutMs !== undefined && { timeoutMs }),
+              ...(timeoutMs !== undefined && { timeoutMs }),
             }
           : { kind: 'done', call, name, value: encodeLarge('A signal', left.value) },
       );

@@ -3,7 +3,6 @@ import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -30,8 +29,6 @@ export class WorkerSession {
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #lease: KeptLease | undefined;
-  /** A new group is upgraded in its first moments, so the first questions are repeated after these pauses. */
-  readonly #upgradeWaitsMs = [20, 80, 300, 600];
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
@@ -103,7 +100,6 @@ export class WorkerSession {
   async #attend(options: OrderingOptions): Promise<void> {
     const { client, clock, epoch, nameOf, self } = this.#parts.tools;
     const served = this.#parts.served();
-    const isUpgraded = client.isKnownUpgraded;
     const command = {
       kind: 'journal.attend',
       session: [epoch, firstTurn + this.#turn],
@@ -112,24 +108,9 @@ export class WorkerSession {
         keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],
       ),
       name: nameOf(self).slice(0, maxNodeName),
-      ...(isUpgraded && { spare: served.map(({ slots }) => slots.spare) }),
+      spare: served.map(({ slots }) => slots.spare),
     };
     const answer = await client.submit(command, options);
     this.#agreed = { time: parseReply(v.number(), accepted(answer)), heardAt: clock.now() };
-    if (!isUpgraded) void this.#learnFormat();
-  }
-
-  /** Asking first would let a `start` overtake the `define` before it. On failure, the next renewal asks again. */
-  async #learnFormat(): Promise<void> {
-    const { tools, stopping: signal } = this.#parts;
-    try {
-      while (!(await tools.client.isUpgraded({ signal }))) {
-        const waitMs = this.#upgradeWaitsMs.shift();
-        if (waitMs === undefined) return;
-        await pause(tools.clock, waitMs, signal);
-      }
-    } catch (error) {
-      if (!signal.aborted && !isExpected(error)) tools.onError(error, 'taking runs of workflows');
-    }
   }
 }

@@ -103,10 +103,10 @@ export class WorkflowWorker {
    * check finds the run.
    */
   claim({ id, workflow, input }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
-    const { client, self: node } = this.#parts.tools;
+    const { self: node } = this.#parts.tools;
     const owned = this.#owned;
     const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
-    if (owned === undefined || !isServed || !client.isKnownUpgraded) return undefined;
+    if (owned === undefined || !isServed) return undefined;
     return (answer, trace) => {
       const claimed = parseReply(claimedSchema, answer);
       if (claimed === undefined) return;
@@ -158,33 +158,15 @@ export class WorkflowWorker {
     return handing;
   }
 
-  /** The run gets a new token, so that what its code writes begins again too. */
-  async #replay(execution: Execution): Promise<void> {
-    const owned = this.#owned;
-    await this.#handOver(execution, this.#parts.tools.self);
-    if (!execution.isUpgraded) await this.#leaveSession(owned);
-  }
-
   /** Hands over the runs of a definition that this node no longer has. */
   async #retire(definition: Definition): Promise<void> {
-    const [owned, runs] = [this.#owned, this.#runsOf(definition)];
-    const { isKnownUpgraded } = this.#parts.tools.client;
-    await Promise.all(runs.map(({ execution }) => this.#handOver(execution)));
-    if (runs.length > 0 && !isKnownUpgraded) await this.#leaveSession(owned);
-  }
-
-  /** In format 5, a node can give up a run only with all others. */
-  async #leaveSession(owned: OwnedRuns | undefined): Promise<void> {
-    if (owned === this.#owned) await this.#drain();
-    if (owned === this.#owned && !this.#isLeaving) this.#session.restart();
+    await Promise.all(this.#runsOf(definition).map(({ execution }) => this.#handOver(execution)));
   }
 
   /** Gives back a run that was assigned just as its definition was removed. On failure, the next check finds it again. */
   async #decline({ id, token }: Assignment): Promise<void> {
     const { tools, stopping } = this.#parts;
-    const owned = this.#owned;
     await this.#announced;
-    if (!tools.client.isKnownUpgraded) return this.#leaveSession(owned);
     try {
       await tools.client.submit({ kind: 'journal.append', id, token, entries: [{ kind: 'left' }] }, stopping);
     } catch (error) {
@@ -215,7 +197,8 @@ export class WorkflowWorker {
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
       code: (self, input) =>
         definition.code(
-          flowOver(self, version, () => void this.#replay(self)),
+          // A replay gives the run a new token, so that what its code writes begins again too.
+          flowOver(self, version, () => void this.#handOver(self, tools.self)),
           input as never,
         ),
       childrenOf: (run) => this.#owned?.executions.get(run)?.children,

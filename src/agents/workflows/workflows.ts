@@ -152,7 +152,7 @@ export interface WorkflowRun<Result = Value> {
    * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. Its `cause`
    * is what the workflow threw. If the run is
    * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed), `WORKFLOW_FAILED` (a step keeps crashing its
-   * process), `LIMIT_EXCEEDED` (the storage is full) or `WRONG_VERSION` (the validators must be upgraded for its size).
+   * process) or `LIMIT_EXCEEDED` (the storage is full).
    * Rejects with `TIMED_OUT` after `timeoutMs`.
    */
   result(options?: Patience): Promise<Result>;

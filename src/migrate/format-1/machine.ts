@@ -9,6 +9,7 @@
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
@@ -77,8 +78,8 @@ export class MigratingMachine extends UpgradingMachine {
     return this.#isOld ? inFormat1(this.#freshReducers()) : super.reducersFor(format);
   }
 
-  protected override declaredFormat(): number {
-    return this.#isOld ? 0 : super.declaredFormat();
+  protected override declaredFormat(validators: readonly NodeId[]): number {
+    return this.#isOld ? 0 : super.declaredFormat(validators);
   }
 
   #load(isOld: boolean, snapshot: Uint8Array): void {

@@ -4,6 +4,7 @@ import { createReducers } from '../../agents/reducers.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
+import { declareFormats } from '../../migrate/declaration.ts';
 import { migratingMachine } from '../../migrate/format-1/load.ts';
 import { createMachine } from '../../migrate/machine.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
@@ -27,7 +28,6 @@ import { isFullDisk } from '../../protocols/coordination/group/validator-seat.ts
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
-import { withFormatMachine } from '../../protocols/coordination/primitives/state-machines/format-machine.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { declareQuota } from '../../protocols/coordination/storage/quota-declaration.ts';
@@ -42,7 +42,7 @@ import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
+import { type Locate, stateMachines, toolsFor, verifyWith, watchDeclaration } from '../wiring/coordination-tools.ts';
 import { lastingRivalryMs, reportGroupEvent, reportLastingRivalry } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
@@ -110,7 +110,10 @@ export class FollowedGroup<Custom> {
     const ordering = this.#makeOrdering();
     this.#ordering = ordering;
     const checkReach = isOptional ? () => requireReach(ordering, membership, host.network) : undefined;
-    this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, checkReach);
+    this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, {
+      checkReach,
+      group: () => ordering.currentSession,
+    });
     this.#primitives = this.#makePrimitives();
     // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
     membership.on('change', ({ member }) => {
@@ -278,12 +281,14 @@ export class FollowedGroup<Custom> {
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
   }
 
-  /** Tells the group which machines this validator runs, and then how much it can store. */
+  /** Tells the group which machines this validator runs, and how much it can store. */
   async #declare(): Promise<void> {
     this.#declaring?.abort();
     this.#declaring = new AbortController();
     const { signal } = this.#declaring;
-    await declare(this.#tools, withFormatMachine(this.#machines), this.#stopping.signal);
+    const [tools, machines] = [this.#tools, this.#machines];
+    const isConnected = (peer: NodeId): boolean => this.#host.network.isConnected(peer);
+    watchDeclaration(tools, declareFormats({ tools, machines, isConnected, signal }), signal);
     const [ordering, chosenBytes] = [this.#ordering, this.#assembly.options.coordination.quotaBytes];
     if (chosenBytes === undefined && this.#host.room === undefined) return;
     const room = async () => this.#host.room?.();

@@ -10,6 +10,7 @@ import { LocalOrdering } from '../../protocols/coordination/client/local-orderin
 import { CoordinationMachine } from '../../protocols/coordination/machine/machine.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import { declareMachines } from '../../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import { coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { scoped } from '../../protocols/coordination/scope.ts';
 import { quotaFor } from '../../protocols/coordination/storage/quota-declaration.ts';
@@ -21,12 +22,12 @@ import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
 import {
-  declare,
   type Locate,
   type NameOf,
   stateMachines,
   toolsFor,
   verifyWith,
+  watchDeclaration,
 } from '../wiring/coordination-tools.ts';
 
 export function localCoordination<Custom>(
@@ -36,11 +37,12 @@ export function localCoordination<Custom>(
   locate: Locate,
 ): PlatformCoordination {
   const verify = verifyWith(new SignatureVerifier());
+  const machines = stateMachines(assembly);
   const room = { freeDiskBytes: Number.POSITIVE_INFINITY, memoryBytes: memoryBytes() };
   const { quotaBytes = quotaFor(room) } = assembly.options.coordination;
   const ordering = new LocalOrdering({
     identity,
-    machine: new CoordinationMachine(createReducers(verify, stateMachines(assembly)), undefined, { quotaBytes }),
+    machine: new CoordinationMachine(createReducers(verify, machines), undefined, { quotaBytes }),
     clock: assembly.clock,
     onListenerError: assembly.onError,
   });
@@ -64,7 +66,7 @@ export function localCoordination<Custom>(
       rival: undefined,
     }),
   });
-  void declare(tools, stateMachines(assembly));
+  if (machines.length > 0) watchDeclaration(tools, declareMachines(tools, machines));
   witnessHomes(tools);
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));

@@ -1,11 +1,10 @@
 /** Helpers for coordination in a single process (local-coordination.ts) and in a cluster (coordination.ts). */
 import { isQuorateError } from '../../base/errors.ts';
-import { CommandClient } from '../../protocols/coordination/client/client.ts';
+import { type ClientParts, CommandClient } from '../../protocols/coordination/client/client.ts';
 import type { Ordering } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
-import { declareMachines } from '../../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import type { Host } from '../host.ts';
@@ -20,10 +19,10 @@ export function toolsFor<Custom>(
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
   locate: Locate,
-  checkReach?: () => void,
+  ofGroup: Pick<ClientParts, 'checkReach' | 'group'> = {},
 ): CoordinationTools {
   const { timeoutMs } = options.coordination;
-  const client = new CommandClient({ ordering, clock, rng, timeoutMs, checkReach });
+  const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });
   if (telemetry !== undefined) client.onLatency((ms) => telemetry.record('quorate.command.duration', ms));
   return {
     self: identity.id,
@@ -52,18 +51,11 @@ export function stateMachines<Custom>({ options }: Assembly<Custom>): readonly A
   return options.coordination.machines.map(asStateMachine);
 }
 
-/** Declares the state machines that this validator can run. Each becomes active once all validators declare it. */
-export async function declare(
-  tools: CoordinationTools,
-  machines: readonly AnyStateMachine[],
-  signal?: AbortSignal,
-): Promise<void> {
-  if (machines.length === 0) return;
-  try {
-    await declareMachines(tools, machines, signal);
-  } catch (error) {
+/** Reports it if a validator's declaration of its state machines fails. */
+export function watchDeclaration(tools: CoordinationTools, declaring: Promise<void>, signal?: AbortSignal): void {
+  declaring.catch((error: unknown) => {
     // These errors are expected: the mesh has stopped, or this node is no longer a validator.
-    const expected = isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');
+    const expected = signal?.aborted || isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');
     if (!expected) tools.onError(error, 'declaring state machines');
-  }
+  });
 }

@@ -1,4 +1,4 @@
-/** Managing runs from outside: in a group that is not upgraded yet, and where time matters. */
+/** Managing runs from outside, where time matters. */
 import { describe, expect, it } from 'vitest';
 import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
@@ -6,15 +6,13 @@ import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import { stuckError } from '../../../src/agents/workflows/run-result.ts';
 import type { WorkflowRun, WorkflowWait } from '../../../src/agents/workflows/workflows.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { JournalReducer as FormerReducer } from '../../../src/migrate/format-5/journal/reducer.ts';
 import { SharedOrder } from '../../protocols/coordination/local-tools.ts';
-import { FormerMachine } from './journal/journals.ts';
 import { outcomeOf, until } from './waiting.ts';
 
 const numbers = (count: number): number[] => [...Array(count).keys()];
 
-function setUp(isFormer = false) {
-  const shared = new SharedOrder([isFormer ? new FormerReducer() : new JournalReducer()]);
+function setUp() {
+  const shared = new SharedOrder([new JournalReducer()]);
   const warnings: string[] = [];
   const workflows = new MeshWorkflows(shared.node(), (text) => warnings.push(text));
   const pass = (ms: number, end = shared.clock.now() + ms) => until(shared, () => shared.clock.now() >= end);
@@ -28,30 +26,6 @@ function setUp(isFormer = false) {
     [Symbol.asyncDispose]: async () => void (await outcomeOf(shared, workflows.stop())),
   };
 }
-
-it('in format 5 the client checks answers, and the ids of questions outlast the upgrade', async () => {
-  await using scene = setUp(true);
-  const agent = scene.workflows.define('agent', async (flow) => {
-    await flow.approve('tool', 0);
-    return (await Promise.all([1, 2, 3].map((n) => flow.approve('tool', n)))).map(({ by }) => by);
-  });
-  const run = await agent.start();
-  const [first] = await scene.waitsOf(run);
-  await run.approve('tool', true);
-  const [second, third] = await scene.waitsOf(run);
-  await expect(run.approve('tool', true)).rejects.toMatchObject({ data: { reason: 'asked-again' } });
-  await expect(run.approve(first, true)).rejects.toMatchObject({ data: { reason: 'closed' } });
-  await expect(run.approve(third, true)).rejects.toMatchObject({ code: 'WRONG_VERSION' });
-  await run.approve(second, { approved: true, by: 'ada' });
-  const open = await scene.waitsOf(run);
-  expect((await scene.workflows.list({ state: 'running' }))[0]?.waitsFor).toEqual(open);
-  FormerMachine.prototype.upgrade.call(scene.shared.machine);
-  expect(await scene.waitsOf(run)).toEqual(open);
-  await expect(run.approve('tool', true)).rejects.toMatchObject({ data: { reason: 'asked-again' } });
-  await run.approve(open[1], { approved: true, by: 'eve' });
-  await run.approve(third, { approved: true, by: 'bob' });
-  expect(await scene.resultOf(run)).toEqual(['ada', 'bob', 'eve']);
-});
 
 it('a large question is marked where it is left out', async () => {
   await using scene = setUp();
@@ -76,9 +50,9 @@ it('the last events of a history are found behind any number of notes', async ()
   for (const last of [1, 4, 5, 6]) expect(await run.history({ last })).toEqual(all.slice(-last));
 });
 
-describe.each([6, 5])('in format %i', (format) => {
+describe('definitions', () => {
   it('those who wait for runs that nobody defines are told, once', async () => {
-    await using scene = setUp(format === 5);
+    await using scene = setUp();
     scene.workflows.define('invoice', () => 1);
     const runs = await Promise.all(numbers(3).map(() => scene.workflows.start('invoce')));
     const message = expect.stringMatching(/within 5 s\. No live node defines workflow 'invoce'.*'invoice'/);
@@ -94,7 +68,7 @@ describe.each([6, 5])('in format %i', (format) => {
   });
 
   it('a disposed definition finishes its step, and its run says which version is missing', async () => {
-    await using scene = setUp(format === 5);
+    await using scene = setUp();
     const ran: string[] = [];
     const code = (age: string) => async (flow: Flow) => {
       for (const step of [1, 2]) {
@@ -111,14 +85,14 @@ describe.each([6, 5])('in format %i', (format) => {
     await outcomeOf(scene.shared, old.dispose());
     expect(ran).toEqual(['old 1']);
     await scene.pass(200);
-    expect((await run.status()).reason).toContain(`version 1 of workflow 'work'${format === 6 ? ', only 2' : '.'}`);
+    expect((await run.status()).reason).toContain("version 1 of workflow 'work', only 2");
     scene.workflows.define('work', code('new'), { version: 2, since: 1, replace: true });
     await scene.resultOf(run);
     expect(ran).toEqual(['old 1', 'new 2']);
   });
 
   it('a run that is assigned just as its definition goes is given back', async () => {
-    await using scene = setUp(format === 5);
+    await using scene = setUp();
     const work = scene.workflows.define('work', (flow) => flow.event('never'));
     await scene.pass(200);
     const [run] = await Promise.all([work.start(), work.dispose()]);

@@ -5,9 +5,7 @@ import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import type { WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
-import { JournalReducer as FormerReducer } from '../../../src/migrate/format-5/journal/reducer.ts';
 import { SharedOrder, type TestTools } from '../../protocols/coordination/local-tools.ts';
-import { FormerMachine } from './journal/journals.ts';
 import { outcomeOf, until } from './waiting.ts';
 
 const numbers = (count: number): number[] => [...Array(count).keys()];
@@ -136,52 +134,4 @@ it('a parent waits while its child is stuck for lack of room', async () => {
   await mesh.setQuota(4 << 20);
   await child.resume();
   expect(await mesh.resultOf(run)).toBe('done');
-});
-
-describe('on validators in format 5', () => {
-  it('a run that began there is replayed after the upgrade, and may then store large results', async () => {
-    const machine = new FormerMachine();
-    const shared = Object.assign(new SharedOrder([]), { machine });
-    const [first, next] = [new MeshWorkflows(shared.node()), new MeshWorkflows(shared.node())];
-    const performed: number[] = [];
-    const code = async (flow: Flow): Promise<number[]> => {
-      const page = (bytes: number) => flow.step('page', () => textOf(performed.push(bytes), bytes));
-      const small = await flow.map([10, 1_000, 30_000], page);
-      await flow.event('go');
-      return [...small, await page(100_000)].map(({ length }) => length);
-    };
-    const { id } = await first.define('work', code).start();
-    await until(shared, () => performed.length === 3);
-    await first.stop();
-    await next.get(id).signal('go');
-    machine.upgrade();
-    next.define('work', code);
-    const sizes = [10, 1_000, 30_000, 100_000];
-    expect([await outcomeOf(shared, next.get(id).result()), performed]).toEqual([sizes, sizes]);
-    await next.stop();
-  });
-
-  it('runs that fill the journals are stuck, and one goes on when the other is cancelled', async () => {
-    const shared = new SharedOrder([new FormerReducer()], undefined, 200_000);
-    await using mesh = setUp(shared, 0, 0);
-    const { start } = mesh.workflows.define('work', async (flow) => {
-      for (const step of numbers(3)) await flow.step(`page ${step}`, () => textOf(step, 20_000));
-      return 'done';
-    });
-    const [one, two] = (await Promise.all([start(), start()])) as [WorkflowRun, WorkflowRun];
-    for (const run of [one, two]) {
-      const data = { what: 'run-bytes', state: 'stuck', was: 'page 2' };
-      expect(await mesh.resultOf(run)).toMatchObject({ code: 'LIMIT_EXCEEDED', data });
-    }
-    await one.cancel();
-    expect(await mesh.resultOf(one)).toMatchObject({ data: { state: 'cancelled' } });
-    await two.resume();
-    expect(await mesh.resultOf(two)).toBe('done');
-  });
-
-  it('a run with a large result is stuck, and says that they must be upgraded', async () => {
-    await using mesh = setUp(new SharedOrder([new FormerReducer()]), 1, 100_000);
-    const error = await mesh.resultOf(await mesh.workflows.start('fill'));
-    expect(error).toMatchObject({ code: 'WRONG_VERSION', message: expect.stringMatching(/is stuck.*Upgrade/) });
-  });
 });

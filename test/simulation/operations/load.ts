@@ -76,7 +76,7 @@ export class Load {
   /** Call it in the program's process. */
   run(program: Program, mesh: Mesh): void {
     this.stir();
-    for (const [name, workload] of this.#workloadsOf(program, mesh)) workload.run(this.#client(name, program, mesh));
+    for (const [name, workload] of this.#workloadsOf(mesh)) workload.run(this.#client(name, program, mesh));
   }
 
   /** Lets the operations under way finish, and begins no more. */
@@ -91,17 +91,17 @@ export class Load {
         this.#record.violated(name, `${program.name} cannot read back at the end: ${error}`);
       });
     };
-    await Promise.all(this.#workloadsOf(program, mesh).map(verifyOne));
+    await Promise.all(this.#workloadsOf(mesh).map(verifyOne));
   }
 
   /** Lets each workload delete what it has stored. Call it in the program's process. */
   async clear(program: Program, mesh: Mesh): Promise<void> {
-    for (const [name, workload] of this.#workloadsOf(program, mesh))
+    for (const [name, workload] of this.#workloadsOf(mesh))
       await workload.clear?.(this.#client(name, program, mesh));
   }
 
-  #workloadsOf({ process }: Program, mesh: Mesh): [string, Workload][] {
-    const isOld = process.machine.isOld || mesh.streams === undefined;
+  #workloadsOf(mesh: Mesh): [string, Workload][] {
+    const isOld = mesh.streams === undefined;
     return this.#workloads.filter(([, { isRecent }]) => !(isOld && isRecent));
   }
 

@@ -4,9 +4,6 @@ import { defineRefusals } from '../../../protocols/coordination/client/refusals.
 export const { accepted, refused, tooMany } = defineRefusals({
   limits: {
     'events-per-run': 'events of one node for one run',
-    // Only a group in format 5 has these two.
-    runs: 'open workflow runs',
-    'run-bytes': 'bytes of workflow runs, half of that for one node',
   },
   reasons: {
     'later-session': 'a later session of this node has begun',

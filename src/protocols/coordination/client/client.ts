@@ -1,9 +1,7 @@
 /** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
 
 import type * as v from 'valibot';
-import { sameBytes } from '../../../base/encoding/byte-fields.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
-import { canonical } from '../../../base/encoding/same-value.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
@@ -14,11 +12,11 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
-import { maxCommandBytes, maxQueryBytes, maxValueBytes } from '../machine/limits.ts';
+import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { decodeStored, otherVersion, parseReply, unwrap } from './answers.ts';
+import { FormatGate, type FormatGateParts } from './format-gate.ts';
 import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
-import { mayBeEarly, Upgrade } from './upgrade.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
 
@@ -31,6 +29,8 @@ export const isRetryable = (error: unknown): boolean => error instanceof Quorate
 
 /** Returns true for an error that background work need not report: validators are unavailable, or the mesh stops. */
 export const isExpected = (error: unknown): boolean => isRetryable(error) || isQuorateError(error, 'STOPPED');
+
+const anyRequest: Sent = { kind: '' };
 
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
@@ -82,7 +82,7 @@ export interface Watch<T> extends Pick<Wait<T>, 'topic' | 'fromEvent'> {
   readonly signal: AbortSignal | undefined;
 }
 
-interface ClientParts {
+export interface ClientParts extends Pick<FormatGateParts, 'group'> {
   readonly ordering: Ordering;
   readonly clock: Clock;
   readonly rng: Rng;
@@ -94,7 +94,7 @@ interface ClientParts {
 
 export class CommandClient {
   readonly #parts: ClientParts;
-  readonly #upgrade: Upgrade;
+  readonly #gate: FormatGate;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
   readonly #keyed = new KeyedWaits((topic, listener) => this.subscribe(topic, listener));
@@ -107,7 +107,7 @@ export class CommandClient {
     this.#parts = parts;
     this.#sender = new ValueSender({ ...parts, repeat: (command, options) => this.#repeat(command, options) });
     this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
-    this.#upgrade = new Upgrade(parts.clock, (query, options) => this.#ask(query, options));
+    this.#gate = new FormatGate({ ...parts, ask: (query, options) => this.#ask(query, options) });
   }
 
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
@@ -153,9 +153,11 @@ export class CommandClient {
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
     const { ordering } = this.#parts;
-    let answer = decodeAnswer(await ordering.submit(bytes, options));
-    if (mayBeEarly(answer)) {
-      answer = await this.#upgrade.again(answer, () => ordering.submit(bytes, options).then(decodeAnswer), options);
+    const within = this.#gate.holds(command) ? await this.#gate.wait(options) : options;
+    let answer = decodeAnswer(await ordering.submit(bytes, within));
+    if (this.#gate.mayBeTooNew(answer)) {
+      await this.#gate.requireNewest(command, within);
+      answer = decodeAnswer(await ordering.submit(bytes, within));
     }
     const ms = this.#parts.clock.now() - began;
     for (const listener of this.#latencyListeners) listener(ms);
@@ -205,31 +207,27 @@ export class CommandClient {
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
-    const answer = await this.#ask(query, options);
-    return mayBeEarly(answer) ? this.#upgrade.again(answer, () => this.#ask(query, options), options) : answer;
-  }
-
-  /** Returns true if the group has large values and rows, as it does from format 6 on. Rejects like `query`. */
-  isUpgraded(options?: OrderingOptions): Promise<boolean> {
-    return this.#upgrade.isDone(options);
+    const within = this.#gate.holds(query) ? await this.#gate.wait(options) : options;
+    const answer = await this.#ask(query, within);
+    if (!this.#gate.mayBeTooNew(answer)) return answer;
+    await this.#gate.requireNewest(query, within);
+    return this.#ask(query, within);
   }
 
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
-  hasFormat(format: number, options: OrderingOptions = {}): Promise<boolean> {
-    return this.#upgrade.hasFormat(format, options);
+  hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
+    return this.#gate.hasFormat(format, options);
   }
 
-  /** Returns an input that a repeated command must match. Format 5 compares bytes, so there its keys are sorted. */
-  async comparable(input: Uint8Array, options?: RetryOptions): Promise<Uint8Array> {
-    if (this.#upgrade.isKnown || input.length > maxValueBytes) return input;
-    const sorted = canonical(input);
-    if (sameBytes(sorted, input)) return input;
-    return (await this.retry((within) => this.#upgrade.isDoneSoon(within), options)) ? input : sorted;
+  /** @deprecated Always true: calls wait for format 6. */
+  async isUpgraded(options?: OrderingOptions): Promise<boolean> {
+    if (this.#gate.holds(anyRequest)) await this.#gate.wait(options);
+    return true;
   }
 
-  /** True if `isUpgraded` has said so. */
+  /** @deprecated Calls wait for format 6. */
   get isKnownUpgraded(): boolean {
-    return this.#upgrade.isKnown;
+    return !this.#gate.holds(anyRequest);
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {

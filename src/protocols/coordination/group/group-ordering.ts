@@ -268,6 +268,11 @@ export class GroupOrdering implements Ordering {
     return this.#finder.definition;
   }
 
+  /** The session that calls use now. Undefined while they would wait for a group. */
+  get currentSession(): object | undefined {
+    return this.#gate.current;
+  }
+
   get group(): Group | undefined {
     return this.#session?.client.group;
   }

@@ -44,6 +44,11 @@ export class SessionGate {
     return this.#isWanted;
   }
 
+  /** The session, unless calls must wait. */
+  get current(): GroupSession | undefined {
+    return this.#isLeaving ? undefined : this.#parts.session();
+  }
+
   onRivalry(): void {
     this.#yieldedAt = this.#parts.clock.now();
   }
@@ -52,10 +57,8 @@ export class SessionGate {
   passNow({ signal, timeoutMs = this.#parts.timeoutMs }: OrderingOptions): Passage | undefined {
     signal?.throwIfAborted();
     this.#parts.stopping.throwIfAborted();
-    const session = this.#parts.session();
-    return session === undefined || this.#isLeaving
-      ? undefined
-      : { session, signal, timeoutMs: Math.max(1, timeoutMs) };
+    const session = this.current;
+    return session && { session, signal, timeoutMs: Math.max(1, timeoutMs) };
   }
 
   /** Throws like `passNow`, and `NO_VALIDATORS` on timeout. */

@@ -71,17 +71,20 @@ export class CoordinationMachine implements Application {
     return [...this.#memory.reducers, ...this.#rows.reducers];
   }
 
-  /** Moves to a later format, in which these reducers take over the state of those in memory that have their names. */
-  protected convert(format: number, reducers: readonly AnyRowReducer[], converters: Record<string, Converter>): void {
+  /** Moves to a later format. Its fresh reducers take over the state of those in memory that have their names. */
+  protected convert(format: number, reducers: Reducers, converters: Record<string, Converter>): void {
     this.#rows.format = format;
-    this.#rows.use(reducers);
-    for (const { name } of reducers) {
+    this.#rows.use(reducers.filter(isOnRows));
+    for (const { name } of reducers.filter(isOnRows)) {
       const former = this.#memory.remove(name);
       if (former === undefined) continue;
       const converter = converters[name];
       if (converter === undefined) throw new Error(`'${name}' cannot take over its state from memory.`);
       this.#rows.write(name, (context) => converter(former.snapshot, former.deadlines, context));
     }
+    const rest = this.#memory.snapshot();
+    this.#use(reducers);
+    this.#memory.restore(rest);
   }
 
   protected inMemory(name: string): AnyReducer | undefined {

@@ -5,8 +5,6 @@ import { parseReply, unwrap } from '../client/answers.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import { leastQuotaBytes, mostQuotaBytes, reserveShare } from '../machine/quota.ts';
 import { roomFormat, usageSchema } from '../machine/storage-reducer.ts';
-import { formatMachine } from '../primitives/state-machines/format-machine.ts';
-import { topicOf } from '../primitives/state-machines/reducer.ts';
 
 /** How many bytes of files or memory a counted byte may take: pages are half full at worst. */
 export const overhead = 2;
@@ -42,12 +40,16 @@ export interface QuotaSource {
 
 const noRoom: Room = { freeDiskBytes: 0, memoryBytes: Number.POSITIVE_INFINITY };
 
-/** Declares the quota once the group has one, and again when the room has changed, until `signal` aborts. */
+/** Declares the quota, and again when the room has changed, until `signal` aborts. */
 export async function declareQuota(tools: CoordinationTools, source: QuotaSource, signal: AbortSignal): Promise<void> {
   const { client, clock } = tools;
   const { chosenBytes, f } = source;
   const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
   let [usedBytes, last] = [0, { bytes: 0, isFull: false, knowsRoom: false }];
+  const readUsage = async (): Promise<void> => {
+    const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
+    usedBytes = parseReply(usageSchema, unwrap(answer)).bytes;
+  };
   const look = async (): Promise<void> => {
     const hasRunOut = source.hasRunOut();
     const room = hasRunOut ? noRoom : await source.room();
@@ -55,27 +57,19 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     const guess = quota();
     if (guess === undefined) return;
     const isFull = room !== undefined && room.freeDiskBytes < fullBytes;
-    const knowsRoom =
-      last.knowsRoom || (await client.retry((within) => client.hasFormat(roomFormat, within), persistence));
+    // The first read waits until the group has a quota.
+    if (last.bytes === 0) await readUsage();
+    const knowsRoom = await client.retry((within) => client.hasFormat(roomFormat, within), persistence);
     // In format 6 the smallest quota counts, also that of a validator which has stopped.
     if (hasRunOut && !knowsRoom) return;
     const isSame = isFull === last.isFull && knowsRoom === last.knowsRoom;
     if (isSame && Math.abs(guess - last.bytes) < last.bytes * worthDeclaring) return;
-    if (chosenBytes === undefined) {
-      const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
-      usedBytes = parseReply(usageSchema, unwrap(answer)).bytes;
-    }
+    if (chosenBytes === undefined && last.bytes > 0) await readUsage();
     last = { bytes: quota() ?? guess, isFull, knowsRoom };
     const more = knowsRoom && { room: { isMeasured: chosenBytes === undefined, isFull, f } };
     unwrap(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
   };
   try {
-    await client.until({
-      topic: topicOf(formatMachine.name),
-      read: async (over) => (await client.isUpgraded({ signal: over })) || undefined,
-      everyMs: 10 * lookMs,
-      signal,
-    });
     for (; ; await pause(clock, lookMs, signal)) await look();
   } catch (error) {
     // These are expected: the mesh has stopped, or this node is no longer a validator.

@@ -6,7 +6,6 @@
  */
 import * as v from 'valibot';
 import { checkCall } from '../../../base/checks/arguments.ts';
-import { encodePayload } from '../../../base/encoding/payload.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Allowance } from '../../../p2p/limits/allowance.ts';
@@ -17,9 +16,8 @@ import type { InScope, OrderingOptions } from '../client/ordering.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import type { OrderingStatus } from '../coordination.ts';
 import { commonShare, warningShare } from '../machine/quota.ts';
-import { knownNode } from '../machine/shapes.ts';
 import { type Usage, usageSchema, usageTopic } from '../machine/storage-reducer.ts';
-import { formatMachine } from '../primitives/state-machines/format-machine.ts';
+import { formatMachine, validatorsBehind } from '../primitives/state-machines/format-machine.ts';
 import { topicOf } from '../primitives/state-machines/reducer.ts';
 import type { StorageUsage, StorageUser } from './usage.ts';
 
@@ -108,7 +106,7 @@ export class StorageWatch {
   async usage(options: OrderingOptions & InScope = {}): Promise<StorageUsage> {
     checkCall('storage', usageArguments, options);
     const within = { signal: options.signal, timeoutMs: options.timeoutMs };
-    await this.#askWhoLacksFormat(within);
+    this.#notUpgraded = await validatorsBehind(this.#tools.client, within);
     return this.#readUsage(within);
   }
 
@@ -157,13 +155,12 @@ export class StorageWatch {
   }
 
   async #read(): Promise<void> {
-    const { client, onError } = this.#tools;
+    const { onError } = this.#tools;
     const within = { timeoutMs: readMs };
     [this.#isReading, this.#isDue] = [true, false];
     try {
-      if (this.#isWatched) await this.#askWhoLacksFormat(within);
-      if (await client.isUpgraded(within)) await this.#readUsage(within);
-      else this.#usage = undefined;
+      if (this.#isWatched) this.#notUpgraded = await validatorsBehind(this.#tools.client, within);
+      await this.#readUsage(within);
     } catch (error) {
       this.#seen.work = ''; // `look` tries again.
       if (!isExpected(error) && !this.#isStopped) onError(error, 'reading the use of the storage');
@@ -178,17 +175,5 @@ export class StorageWatch {
     const usage = describeUsage(this.#usage, clock.wallNow());
     this.#onUsage(usage);
     return usage;
-  }
-
-  /** Earlier releases have no query for this. They name the validators when they refuse a command of the machine. */
-  async #askWhoLacksFormat(within: OrderingOptions): Promise<void> {
-    const { name, version } = formatMachine;
-    if (await this.#tools.client.hasFormat(version, within)) {
-      this.#notUpgraded = undefined;
-      return;
-    }
-    const command = { kind: 'machines.submit', name, version, command: encodePayload(null, 8) };
-    const answer = await this.#tools.client.submit(command, within);
-    this.#notUpgraded = answer.ok ? undefined : parseReply(v.array(knownNode), answer.data['waitingFor']);
   }
 }

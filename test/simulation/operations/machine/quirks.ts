@@ -1,4 +1,4 @@
-/** Lets single machines differ from the product: they serve wrong chunks, or keep their group in format 5. */
+/** Lets single machines differ from the product: they serve wrong chunks, or keep their group in format 6. */
 import { substitute } from './hooks.ts';
 import { current } from './running.ts';
 
@@ -28,5 +28,5 @@ substitute('src/p2p/chunks/chunk-exchange.ts', {
 substitute('src/protocols/coordination/primitives/state-machines/format-machine.ts', {
   ...format,
   withFormatMachine: (machines: Parameters<typeof format.withFormatMachine>[0]) =>
-    current().machine.isOld ? machines : format.withFormatMachine(machines),
+    format.withFormatMachine(machines).filter((one) => !current().machine.isOld || one !== format.formatMachine),
 });

@@ -9,7 +9,6 @@
 import * as v from 'valibot';
 import { type ErrorData, QuorateError, stopped } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { pause } from '../../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
 import { parseReply } from '../../client/answers.ts';
@@ -153,7 +152,7 @@ export class NameClaims {
     this.#requireRunning();
     const session = await this.#openSession(options);
     const answer = await this.#tools.client.submit(
-      { kind: 'names.claim', session, ...wanted, ...this.#epoch() },
+      { kind: 'names.claim', session, ...wanted, epoch: this.#tools.epoch },
       options,
     );
     this.#requireRunning();
@@ -185,30 +184,8 @@ export class NameClaims {
         onLost: (reason) => this.#lose(reason),
       });
       this.#session = { number: session, lease: kept };
-      if (!tools.client.isKnownUpgraded) void this.#tellEpoch(session, [20, 80, 300, 600]);
     }
     return session;
-  }
-
-  /** With it, the validators free the names when this process exits. Format 5 does not take it. */
-  #epoch(): { readonly epoch?: number } {
-    return this.#tools.client.isKnownUpgraded ? { epoch: this.#tools.epoch } : {};
-  }
-
-  /** A new group is upgraded in its first moments, so it is asked again after these pauses. Each renewal asks too. */
-  async #tellEpoch(session: number, waitsMs: number[]): Promise<void> {
-    const { client, clock, epoch, onError } = this.#tools;
-    const signal = this.#stopping.signal;
-    try {
-      while (!(await client.isUpgraded({ signal }))) {
-        const waitMs = waitsMs.shift();
-        if (waitMs === undefined) return;
-        await pause(clock, waitMs, signal);
-      }
-      if (session === this.#session?.number) await client.submit({ kind: 'names.renew', session, epoch }, { signal });
-    } catch (error) {
-      if (!signal.aborted && !isExpected(error)) onError(error, 'renewing the names of this node');
-    }
   }
 
   #checkLease(): void {
@@ -235,8 +212,7 @@ export class NameClaims {
       await this.#close(session);
       return undefined;
     }
-    const answer = await this.#tools.client.submit({ kind: 'names.renew', session, ...this.#epoch() }, options);
-    if (!this.#tools.client.isKnownUpgraded) void this.#tellEpoch(session, []);
+    const answer = await this.#tools.client.submit({ kind: 'names.renew', session, epoch: this.#tools.epoch }, options);
     if (!answer.ok) return 'unknown';
     if (answer.value !== this.#held.size && this.#open.size === 0) void this.#reconcile(session);
     return undefined;

@@ -2,15 +2,22 @@
  * The reserved state machine whose version is the format of the agreed state. A version becomes active once every
  * validator has declared it. Earlier releases accept that declaration, and one that meets a version that it lacks stops.
  */
+import * as v from 'valibot';
+import { encodePayload } from '../../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { parseReply } from '../../client/answers.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import { knownNode } from '../../machine/shapes.ts';
 import { newestFormat, rowsFormat } from '../../machine/snapshot.ts';
 import { asStateMachine, defineStateMachine } from './define.ts';
-import { formatMachineName } from './reducer.ts';
+import { formatMachineName, withoutAbsentName } from './reducer.ts';
 import type { AnyStateMachine } from './state-machines.ts';
 
-const machineFor = (version: number): AnyStateMachine =>
+const machineFor = (version: number, name = formatMachineName): AnyStateMachine =>
   asStateMachine(
     defineStateMachine({
-      name: formatMachineName,
+      name,
       version,
       initial: () => null,
       apply: (state) => ({ state, result: undefined }),
@@ -18,10 +25,29 @@ const machineFor = (version: number): AnyStateMachine =>
   );
 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
+/** A validator declares this to let its group go on without those that have never declared (`migrate/declaration.ts`). */
+export const withoutAbsent: AnyStateMachine = machineFor(newestFormat, withoutAbsentName);
 const formatMachines = [formatMachine, machineFor(rowsFormat)];
 
-/** Returns the machines that a validator runs. It declares the first 64: an application that has as many keeps format 5. */
+/** Returns the machines that a validator declares. */
 export const withFormatMachine = (machines: readonly AnyStateMachine[]): readonly AnyStateMachine[] => [
-  ...machines,
   ...formatMachines,
+  ...machines,
 ];
+
+/**
+ * Returns the validators that have not declared the newest format, or undefined if the group has it. Earlier releases
+ * have no query for this. They name the validators when they refuse a command of the machine.
+ */
+export async function validatorsBehind(
+  client: CommandClient,
+  options: OrderingOptions,
+): Promise<readonly NodeId[] | undefined> {
+  const { name, version } = formatMachine;
+  if (await client.hasFormat(version, options)) return undefined;
+  const answer = await client.submit(
+    { kind: 'machines.submit', name, version, command: encodePayload(null, 8) },
+    options,
+  );
+  return answer.ok ? undefined : parseReply(v.array(knownNode), answer.data['waitingFor']);
+}

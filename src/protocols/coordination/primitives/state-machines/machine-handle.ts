@@ -10,7 +10,7 @@ import { encodedWithin, orderingArguments, readArguments } from '../../client/ar
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { maxValueBytes } from '../../machine/limits.ts';
-import { maxMachines, topicOf } from './reducer.ts';
+import { topicOf } from './reducer.ts';
 import { accepted, reasonIn } from './refusals.ts';
 import type { AnyStateMachine, StateMachine, StateMachineDefinition, StateMachines } from './state-machines.ts';
 
@@ -69,7 +69,7 @@ export async function declareMachines(
   definitions: readonly AnyStateMachine[],
   signal?: AbortSignal,
 ): Promise<void> {
-  const machines = definitions.slice(0, maxMachines).map(({ name, version }) => [name, version]);
+  const machines = definitions.map(({ name, version }) => [name, version]);
   const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
   accepted(await client.repeat({ kind: 'machines.declare', machines }, persistence), {
     NOT_PERMITTED: () => 'Only validators declare state machines, and this node is not one.',

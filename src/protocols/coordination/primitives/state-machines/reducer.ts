@@ -26,22 +26,29 @@ import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 export const maxMachines = 64;
 /** Reserved: see `format-machine.ts`. */
 export const formatMachineName = 'quorate.format';
+/** Only ever declared: it has no code, and never becomes active. */
+export const withoutAbsentName = `${formatMachineName}.without-absent`;
+/** How many entries of a declaration are kept for these. */
+const reservedSlots = 8;
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
 const version = whole(1);
-const declared = v.pipe(v.array(v.strictTuple([name, version])), v.maxLength(maxMachines));
+const declared = (most: number) => v.pipe(v.array(v.strictTuple([name, version])), v.maxLength(most));
 
-const machineCommand = v.variant('kind', [
-  v.strictObject({ kind: v.literal('machines.declare'), machines: declared }),
-  v.strictObject({ kind: v.literal('machines.submit'), name, version, command: bytes(maxValueBytes) }),
-]);
+const commandsWith = (slots: number) =>
+  v.variant('kind', [
+    v.strictObject({ kind: v.literal('machines.declare'), machines: declared(slots) }),
+    v.strictObject({ kind: v.literal('machines.submit'), name, version, command: bytes(maxValueBytes) }),
+  ]);
+const machineCommand = commandsWith(maxMachines + reservedSlots);
+const commandWithoutReserved = commandsWith(maxMachines);
 const machineQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('machines.query'), name, version, query: bytes(maxValueBytes) }),
   /** Queries the active version; 0 if there is none. */
   v.strictObject({ kind: v.literal('machines.version'), name }),
 ]);
 const machineSnapshot = v.strictObject({
-  declared: v.array(v.strictTuple([knownNode, declared])),
+  declared: v.array(v.strictTuple([knownNode, declared(maxMachines + reservedSlots)])),
   active: v.array(v.strictTuple([name, version, bytes()])),
   failed: v.array(v.string()),
 });
@@ -57,10 +64,11 @@ interface Active {
 export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuery> {
   readonly name = 'machines';
   readonly maxStateBytes = machinesShare;
-  readonly commands = machineCommand;
   readonly queries = machineQuery;
   /** Leaves room for one more plain state of the maximum size. */
   readonly spareBytes = maxPlainBytes;
+  /** If false, the format machine counts as one of `maxMachines`. Set it before the first command. */
+  hasReservedSlots = true;
   /** By name and version. */
   readonly #definitions = new Map<string, AnyStateMachine>();
   readonly #declared = new Map<NodeId, readonly (readonly [string, number])[]>();
@@ -78,6 +86,10 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
       const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
       throw new QuorateError('INVALID_OPTIONS', why, { given });
     }
+  }
+
+  get commands(): typeof machineCommand {
+    return this.hasReservedSlots ? machineCommand : commandWithoutReserved;
   }
 
   apply(command: MachineCommand, context: CommandContext): Answer {
@@ -104,6 +116,15 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   /** Returns the active version of a machine, or 0. */
   versionOf(of: string): number {
     return this.#active.get(of)?.version ?? 0;
+  }
+
+  hasDeclared(node: NodeId, of: string, at: number): boolean {
+    return this.#declared.get(node)?.some(([given, which]) => given === of && which === at) === true;
+  }
+
+  /** Returns true if this validator has declared anything. */
+  knows(node: NodeId): boolean {
+    return this.#declared.has(node);
   }
 
   /** Declarations do not count: validators repeat them at each start. */
@@ -162,8 +183,8 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     for (const [of, at] of candidates) {
       const before = this.#active.get(of);
       if (before !== undefined && before.version >= at) continue;
-      if (before === undefined && this.#active.size >= maxMachines) continue;
-      if (this.#failed.has(idOf(of, at)) || !validators.every((node) => this.#has(node, of, at))) continue;
+      if (of === withoutAbsentName || (before === undefined && !this.#hasSlotFor(of))) continue;
+      if (this.#failed.has(idOf(of, at)) || !validators.every((node) => this.hasDeclared(node, of, at))) continue;
       const running = this.#code(of, at).start();
       if (before !== undefined && !migrated(running, before)) {
         this.#failed.add(idOf(of, at));
@@ -174,12 +195,13 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     }
   }
 
-  #has(node: NodeId, of: string, at: number): boolean {
-    return this.#declared.get(node)?.some(([given, which]) => given === of && which === at) === true;
+  #hasSlotFor(of: string): boolean {
+    if (!this.hasReservedSlots) return this.#active.size < maxMachines;
+    return of === formatMachineName || this.#active.size - Number(this.#active.has(formatMachineName)) < maxMachines;
   }
 
   #missing(wanted: { readonly name: string; readonly version: number }, validators: readonly NodeId[]): Answer {
-    const waitingFor = validators.filter((node) => !this.#has(node, wanted.name, wanted.version));
+    const waitingFor = validators.filter((node) => !this.hasDeclared(node, wanted.name, wanted.version));
     const active = this.#active.get(wanted.name)?.version;
     return refused('STATE_MACHINE_MISSING', { name: wanted.name, version: wanted.version, active, waitingFor });
   }

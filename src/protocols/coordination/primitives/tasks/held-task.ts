@@ -14,14 +14,12 @@ import { decodeStored, parseReply } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
 import { grantLost, isLossReason, isOver, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
 import { isSuspect } from '../../client/suspects.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { bytes } from '../../machine/shapes.ts';
 import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
 import { failureOf, isLossOf } from './failure.ts';
-import { askAgainMs, decodeIfSmall, inFull, sentences } from './reading.ts';
+import { askAgainMs, decodeIfSmall, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { Task } from './tasks.ts';
 import { Trial } from './trial.ts';
@@ -51,8 +49,6 @@ export interface HeldTaskParts {
   readonly slots: Slots | undefined;
   readonly lease: Lease;
   readonly leaseMs: number;
-  /** Whether the record has the fields of format 6. */
-  readonly isFull: boolean;
   /** Aborts when this node begins to stop. */
   readonly draining: AbortSignal;
   readonly onEnd: (task: HeldTask) => void;
@@ -107,7 +103,6 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #asked: Promise<unknown> | undefined;
   /** The position of the first stored answer that this worker has not used. */
   #position: number;
-  #isFull: boolean;
   readonly #trial: Trial | undefined;
 
   constructor(parts: HeldTaskParts, record: TakenRecord) {
@@ -118,8 +113,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     this.input = decodeIfSmall(record.input);
     this.group = record.group || undefined;
     this.#position = record.position ?? 0;
-    this.#isFull = parts.isFull;
-    if (parts.isFull && isSuspect(record.losses ?? 0, record.maxLosses))
+    if (isSuspect(record.losses ?? 0, record.maxLosses))
       this.#trial = new Trial(tools, record, (begun) =>
         this.#submit(this.#command('renew', { begun }), this.#patiently),
       );
@@ -251,7 +245,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly giveBack = neverUnhandled(async (note?: Value, options?: Parameters<Task['giveBack']>[1]): Promise<void> => {
     const command = this.#command('giveBack', {
       ...(note !== undefined && this.#noted(note)),
-      ...(options?.lost === true && this.#isFull && { lost: true }),
+      ...(options?.lost === true && { lost: true }),
     });
     this.#decide(() => command);
     await this.#end();
@@ -292,23 +286,13 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   async #askOnce(question: string, signal: AbortSignal): Promise<v.InferOutput<typeof askReply>> {
     const { client } = this.#parts.tools;
-    const position = this.#position;
-    const isFull = await this.#checkFormat({ signal });
-    const command = this.#command('ask', { question, ...(isFull && { position }) });
-    const reply = this.#accepted(await client.submit(command, { signal }));
-    if (isFull) return parseReply(askReply, reply);
-    return reply === undefined ? { position } : { position: position + 1, answer: parseReply(bytes(), reply) };
-  }
-
-  /** The validators may have been upgraded since the task was taken. */
-  async #checkFormat(options: OrderingOptions): Promise<boolean> {
-    this.#isFull ||= (await inFull(this.#parts.tools.client, options)).full === true;
-    return this.#isFull;
+    const command = this.#command('ask', { question, position: this.#position });
+    return parseReply(askReply, this.#accepted(await client.submit(command, { signal })));
   }
 
   #noted(note: Value): object {
     const encoded = encodedWithin(maxNoteBytes, 'A note', note, encodeMessage);
-    return { note: encoded, ...(this.#isFull && { position: this.#position }) };
+    return { note: encoded, position: this.#position };
   }
 
   /** Fails the task unless it has already ended, or `finish` is waiting for its result. */
@@ -373,11 +357,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       );
       if (answer !== undefined) return void this.#accepted(answer);
     }
-    const options = { ...this.#patiently, need: 'open' } as const;
-    if (command.kind !== 'tasks.fail' || this.#isFull) return this.#submit(command, options);
-    const { failure: _, ...inFormat5 } = command;
-    const isFull = await this.#parts.tools.client.retry((within) => this.#checkFormat(within), options);
-    return this.#submit(isFull ? command : inFormat5, options);
+    return this.#submit(command, { ...this.#patiently, need: 'open' });
   }
 
   get #patiently(): RetryOptions {

@@ -3,7 +3,6 @@ import { parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import { maxPageQuestions, openQuestions, queuesPage, taskPage, taskStates } from './commands.ts';
-import { inFull } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TaskQuestion, TaskQueueStatus } from './tasks.ts';
 
@@ -13,7 +12,7 @@ export async function listQueues(
   options?: ReadOptions,
 ): Promise<TaskQueueStatus[]> {
   const found: TaskQueueStatus[] = [];
-  const query = { kind: 'tasks.queues', ...(await inFull(client, options)) };
+  const query = { kind: 'tasks.queues', full: true };
   for await (const { queues } of client.pagesWithin(prefix, query, queuesPage, options)) {
     for (const [queue, counts, { paused, perGroup } = {}] of queues.filter(([name]) => name.startsWith(prefix))) {
       const tasks = Object.fromEntries(taskStates.map((state, at) => [state, counts[at] ?? 0]));
@@ -38,7 +37,7 @@ export async function listQuestions(
   prefix: string,
   options?: ReadOptions,
 ): Promise<TaskQuestion[]> {
-  const query = { kind: 'tasks.questions', ...(await inFull(client, options)) };
+  const query = { kind: 'tasks.questions', full: true };
   const oldest = parseReply(openQuestions, accepted(await client.query(query, options)));
   const wanted = oldest.filter(({ queue }) => queue.startsWith(prefix));
   const isComplete = oldest.length < maxPageQuestions || wanted.length === oldest.length;
@@ -55,7 +54,7 @@ async function questionsByQueue(client: CommandClient, prefix: string, options?:
   const found = new Map<number, TaskQuestion>();
   for (const { queue, tasks: counts } of await listQueues(client, prefix, options)) {
     if (counts.asking === 0) continue;
-    const query = { kind: 'tasks.page', queue, state: 'asking', ...(await inFull(client, options)) };
+    const query = { kind: 'tasks.page', queue, state: 'asking', full: true };
     for await (const { tasks } of client.pages(query, taskPage, ({ next }) => next, options)) {
       for (const { number, key, question, questionId: id, holder, changedAt } of tasks) {
         if (question === undefined) continue;

@@ -6,7 +6,6 @@ import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { encodedWithin, encodeInput, givenName } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
-import { inFull } from './reading.ts';
 import type { NewTask } from './tasks.ts';
 
 const defaultAttempts = 5;
@@ -90,18 +89,11 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
 }
 
 /** Encodes a task that an outbox has kept. Whichever node sends the message `origin`, it is one addition. */
-export async function keptTaskCommand(
-  tools: CoordinationTools,
-  task: NewTask<unknown>,
-  origin: string,
-  signal: AbortSignal,
-): Promise<NewTaskCommand> {
-  // An earlier release accepted any number, and what was accepted must be sent.
+export function keptTaskCommand(tools: CoordinationTools, task: NewTask<unknown>, origin: string): NewTaskCommand {
+  // A stored outbox may hold any number, and what was accepted must be sent.
   const notBefore =
     typeof task.notBefore === 'number' ? new Date(Math.max(0, Math.ceil(task.notBefore))) : task.notBefore;
   const command = newTaskCommand(tools, { ...task, notBefore });
-  command.input = await tools.client.comparable(command.input, { signal });
-  if (!command.replace && !(await inFull(tools.client, { signal })).full) return command;
   return { ...command, addId: hash('sha256', origin, 'buffer').readUIntBE(0, 6) };
 }
 

@@ -37,7 +37,7 @@ import { giveBackMs, workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
-import { inFull, sentences } from './reading.ts';
+import { sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import { defaultLeaseMs, type Held, type QueueFields, Taker, type TakerParts } from './taker.ts';
 import type {
@@ -80,7 +80,7 @@ export class OrderedTasks implements TaskQueues {
 
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions): Tasks<Input, Result> {
     checkNames({ queue });
-    // Only reported, because programs of earlier releases may pass anything here.
+    // Only reported, because existing programs may pass anything here.
     const unknown = unknownIn(options ?? {}, { ...queueArguments.entries, perGroup: true }, 'a queue');
     if (Object.keys(unknown).length > 0)
       this.#tools.onError(
@@ -182,11 +182,10 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const all = isOne ? [given as NewTask<Input>] : (given as readonly NewTask<Input>[]);
     const tasks = all.map((one) => newTaskCommand(this.#tools, one));
     // Only a key that the user chose can be that of a cancelled task.
-    const named = tasks.filter((_, at) => all[at]?.key !== undefined);
+    for (const [at, task] of tasks.entries()) if (all[at]?.key !== undefined) task.addId ??= newAddId(this.#tools);
     const work = () => workOn(this.name, 'send', { 'messaging.batch.message_count': tasks.length });
     await during(this.#tools.telemetry, work, (trace) => {
-      const isPlain = named.length === 0 && this.#unsetLimits === undefined;
-      return this.#inOrder(isPlain ? undefined : this.#prepare(named, options), async () => {
+      return this.#inOrder(this.#unsetLimits && this.#ensureLimits(options), async () => {
         const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
         for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
           part = firstPart(added, at);
@@ -199,17 +198,6 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     });
     const keys = tasks.map(({ key }) => key);
     return isOne ? (keys[0] as string) : keys;
-  }
-
-  async #prepare(named: readonly NewTaskCommand[], options: OrderingOptions | undefined): Promise<void> {
-    await this.#ensureLimits(options);
-    const { client } = this.#tools;
-    if (named.length === 0) return;
-    if (!(await inFull(client, options)).full) {
-      for (const task of named) task.input = await client.comparable(task.input, options);
-    }
-    if (!client.isKnownUpgraded) return;
-    for (const task of named) task.addId ??= newAddId(this.#tools);
   }
 
   async work(
@@ -263,8 +251,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodeMessage);
     const { seen } = this.#reader;
     const read = seen.get(key) ?? '';
-    const meant =
-      question === undefined ? (await inFull(this.#tools.client, rest)).full && { seen: read } : { question };
+    const meant = question === undefined ? { seen: read } : { question };
     if (await this.#submit({ kind: 'tasks.answer', key, answer: encoded, ...meant }, rest)) {
       if (seen.get(key) === (question ?? read)) seen.delete(key);
       return;

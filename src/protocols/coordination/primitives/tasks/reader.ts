@@ -8,7 +8,7 @@ import { isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
-import { askAgainMs, errorOf, inFull, infoOf } from './reading.ts';
+import { askAgainMs, errorOf, infoOf } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TaskGroupStatus, TaskInfo, Tasks } from './tasks.ts';
 
@@ -51,7 +51,7 @@ export class TaskReader<Input, Result> {
 
   async *list(options: NonNullable<Parameters<Tasks['list']>[0]>): AsyncGenerator<TaskInfo<Input, Result>, void> {
     const { state, largeValues = true, ...rest } = options;
-    const query = { kind: 'tasks.page', queue: this.#queue, state, ...(await inFull(this.#client, rest)) };
+    const query = { kind: 'tasks.page', queue: this.#queue, state, full: true };
     const yielded = new NumberSet();
     for await (const { tasks } of this.#client.pages(query, taskPage, ({ next }) => next, rest)) {
       // A task that changes during the listing appears again on a later page.
@@ -83,7 +83,7 @@ export class TaskReader<Input, Result> {
     const pages = client.watch({
       topic: changesOf(this.#queue),
       read: async (over) => {
-        const query = { kind: 'tasks.page', queue: this.#queue, after, ...(await inFull(client, { signal: over })) };
+        const query = { kind: 'tasks.page', queue: this.#queue, after, full: true };
         const answer = await client.query(query, { signal: over });
         return parseReply(taskPage, accepted(answer));
       },
@@ -112,7 +112,7 @@ export class TaskReader<Input, Result> {
     use: (record: TaskRecord | undefined) => Promise<T>,
   ): Promise<T> {
     for (let released: number | undefined, within = options; ; within = { ...options, consistency: 'linearizable' }) {
-      const query = { kind: 'tasks.get', queue: this.#queue, key, ...(await inFull(this.#client, within)) };
+      const query = { kind: 'tasks.get', queue: this.#queue, key, full: true };
       const found = accepted(await this.#client.query(query, within));
       const record = found === undefined ? undefined : parseReply(taskRecord, found);
       try {

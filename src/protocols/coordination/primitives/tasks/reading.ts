@@ -2,19 +2,11 @@
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../../../base/thrown.ts';
 import { decodeStored, type ErrorMessages } from '../../client/answers.ts';
-import type { CommandClient } from '../../client/client.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
 import type { Cause, TaskRecord } from './commands.ts';
 import type { TaskInfo } from './tasks.ts';
 
 /** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
 export const askAgainMs = 10_000;
-
-/** Returns the field that asks for all that format 6 knows, unless the validators would refuse it. Rejects like a read. */
-export async function inFull(client: CommandClient, options?: OrderingOptions): Promise<{ readonly full?: true }> {
-  client.patience(options?.timeoutMs);
-  return (await client.isUpgraded(options)) ? { full: true } : {};
-}
 
 export const sentences: ErrorMessages = {
   NOT_FOUND: ({ key }) =>

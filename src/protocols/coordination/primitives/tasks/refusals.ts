@@ -5,8 +5,6 @@ export const { accepted, refused, tooMany } = defineRefusals({
   limits: {
     'questions-per-task': 'questions of one task',
     'answers-per-task': 'answers of one task since its last progress note',
-    // Only validators in format 5 refuse with this.
-    'task-bytes': 'bytes of tasks, half of that for one node',
   },
   reasons: {
     'too-far-ahead': 'notBefore is too far in the future',

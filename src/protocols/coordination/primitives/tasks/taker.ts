@@ -20,7 +20,7 @@ import {
   taskRecord,
 } from './commands.ts';
 import { HeldTask, type Slots, type TakenRecord } from './held-task.ts';
-import { askAgainMs, inFull, sentences } from './reading.ts';
+import { askAgainMs, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TakeOptions } from './tasks.ts';
 
@@ -78,7 +78,6 @@ interface Taken {
   readonly id: string;
   readonly records: readonly TakenRecord[];
   readonly lease: Lease;
-  readonly isFull: boolean;
 }
 
 export class Taker<Input, Result> {
@@ -128,15 +127,10 @@ export class Taker<Input, Result> {
     return taken === undefined ? [] : this.#hold(taken, leaseMs, true, slots);
   }
 
-  #hold(
-    { id, records, lease, isFull }: Taken,
-    leaseMs: number,
-    isWorked: boolean,
-    slots?: Slots,
-  ): HeldTask<Input, Result>[] {
+  #hold({ id, records, lease }: Taken, leaseMs: number, isWorked: boolean, slots?: Slots): HeldTask<Input, Result>[] {
     const { tools, held, draining } = this.#parts;
     const onEnd = (ended: HeldTask): void => void held.delete(ended);
-    const parts = { tools, queue: this.#fields.queue, id, slots, lease, leaseMs, isFull, draining, onEnd };
+    const parts = { tools, queue: this.#fields.queue, id, slots, lease, leaseMs, draining, onEnd };
     return records.map((record) => {
       const task = new HeldTask<Input, Result>(parts, record);
       held.set(task as HeldTask, isWorked);
@@ -212,20 +206,18 @@ export class Taker<Input, Result> {
   }
 
   async #ask(id: string, wish: Wish, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
-    const { client, clock, epoch } = this.#tools;
+    const { clock, epoch } = this.#tools;
     const { agent, leaseMs, batch } = wish;
     let taken: Taken;
     try {
       await this.#parts.ensureLimits(within);
-      const isFull = client.isKnownUpgraded || (await inFull(client, within)).full === true;
       const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
       const lease = leaseFromNow(clock, leaseMs);
       const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
-      const records = await (isFull && batch !== undefined
+      const records = await (batch !== undefined
         ? this.#exchange(worker, batch, within)
-        : this.#takeOne({ ...worker, ...(isFull && { full: true }) }, wish.wait, within));
-      if (!isFull) sendAlone(wish);
-      taken = { id, records, lease, isFull };
+        : this.#takeOne({ ...worker, full: true }, wish.wait, within));
+      taken = { id, records, lease };
     } catch (error) {
       // The results must not wait for as long as a worker does. They stay in the command, which frees their slots.
       sendAlone(wish);

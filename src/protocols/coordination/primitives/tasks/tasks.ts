@@ -97,7 +97,7 @@ export interface TaskQueueStatus {
 export interface TaskQuestion extends Pick<TaskInfo, 'key' | 'holder' | 'changedAt'> {
   readonly queue: string;
   readonly question: string;
-  /** Pass it to `answer`. It never repeats. Missing until all validators are upgraded. */
+  /** Pass it to `answer`. It never repeats. */
   readonly id?: string;
 }
 
@@ -176,7 +176,7 @@ export interface TaskInfo<Input = Value, Result = Value> {
   readonly note: Value;
   /** The question that waits for a human's answer. */
   readonly question: string | undefined;
-  /** The identity of `question`, for `answer`. It never repeats. Missing until all validators are upgraded. */
+  /** The identity of `question`, for `answer`. It never repeats. */
   readonly questionId?: string;
   /** Set when the task is done. */
   readonly result: Result | undefined;
@@ -254,7 +254,7 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   /**
    * Returns the task to the queue for another worker. This does not count as a failure.
    *
-   * Pass `lost: true` if another process did the work, and has died or hangs. Once all validators are upgraded, that
+   * Pass `lost: true` if another process did the work, and has died or hangs. That
    * counts towards `maxLosses`, so that a task which kills its workers fails in the end.
    */
   giveBack(note?: Value, options?: { readonly lost?: boolean }): Promise<void>;

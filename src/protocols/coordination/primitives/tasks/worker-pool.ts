@@ -94,7 +94,7 @@ export class WorkerPool<Input, Result> implements Slots {
   }
 
   carry(task: HeldTask, number: number, result: Uint8Array): Promise<Answer | undefined> | undefined {
-    if (result.length > maxReportBytes || !this.#parts.tools.client.isKnownUpgraded) return undefined;
+    if (result.length > maxReportBytes) return undefined;
     return new Promise((resolve) => {
       const settle = (answer?: Answer): void => {
         if (answer === undefined && this.#open.has(task)) this.#busy.add(task);
@@ -120,9 +120,8 @@ export class WorkerPool<Input, Result> implements Slots {
   }
 
   #fill(): void {
-    const { concurrency, tools } = this.#parts;
-    // Format 5 has no exchange, and takes one task with each command.
-    const most = tools.client.isKnownUpgraded ? Math.min(Math.ceil(concurrency / 2), maxExchanged) : 1;
+    const { concurrency } = this.#parts;
+    const most = Math.min(Math.ceil(concurrency / 2), maxExchanged);
     for (let sent = 0; ; ) {
       const free = concurrency - this.#busy.size - this.#asked;
       const hasReports = this.#reports.length > 0;

@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { QuorateError } from '../../../../../src/base/errors.ts';
-import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
@@ -227,20 +226,4 @@ describe('an attempt', () => {
     await pass(1_000);
     expect(await queue.get('a')).toMatchObject({ state: 'ready', failures: 0 });
   });
-});
-
-it('validators in format 5 get nothing new until the program asks for it', async () => {
-  const { queue, tasks, take, pass } = mesh(new SharedOrder([new Format5Reducer()]));
-  await queue.add({ key: 'a', input: 0, attempts: 1 });
-  const task = await take();
-  const asked = task.askHuman('Go?');
-  await settle();
-  expect([(await tasks.openQuestions()).length, (await tasks.queues()).length]).toEqual([1, 1]);
-  await queue.answer('a', 'yes');
-  await task.progress(await asked);
-  await task.fail(new Error('no'));
-  expect(await Array.fromAsync(queue.list())).toMatchObject([{ state: 'failed', error: 'no', note: 'yes' }]);
-  const refused = queue.add({ input: 0, group: 'g' }).catch(({ code }) => code);
-  await pass(6_000);
-  expect(await refused).toBe('WRONG_VERSION');
 });

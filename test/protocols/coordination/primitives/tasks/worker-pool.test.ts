@@ -1,7 +1,6 @@
 /** The commands that `work` sends, and the slots that it keeps to. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it, vi } from 'vitest';
-import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
 import type { Sent } from '../../../../../src/protocols/coordination/client/client.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
@@ -78,16 +77,6 @@ it('has one slot in the wait list, and uses all when there is enough to do', asy
   await endAll();
   await working;
   expect(await states()).toEqual({ done: 16, ready: 4 });
-});
-
-it('fills its slots one by one while the validators are in format 5', async () => {
-  const { queue, sent, states } = await rig(10, new SharedOrder([new Format5Reducer()]));
-  const { handler, endAll } = gate();
-  void queue.work(handler, { concurrency: 4 });
-  await settle();
-  await endAll();
-  expect(await states()).toEqual({ done: 4, running: 4, ready: 2 });
-  expect(new Set(sent().map(({ kind }) => kind))).toEqual(new Set(['tasks.take']));
 });
 
 it('shares a burst between idle workers', async () => {

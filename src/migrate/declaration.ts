@@ -1,0 +1,75 @@
+/**
+ * How validators agree to move their group to the newest format: each declares the formats that it knows, as versions
+ * of a reserved state machine. Validators of every release order and store these declarations alike.
+ *
+ * Every log begins in format 5, whoever founded the group. So a validator with an empty log needs to be told nothing,
+ * and any log replays. A new group leaves that format with its first commands, for which its clients wait.
+ */
+import type { NodeId } from '../base/identity/node-id.ts';
+import { pause } from '../base/runtime/clock.ts';
+import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
+import { newestFormat, rowsFormat } from '../protocols/coordination/machine/snapshot.ts';
+import {
+  formatMachine,
+  validatorsBehind,
+  withFormatMachine,
+  withoutAbsent,
+} from '../protocols/coordination/primitives/state-machines/format-machine.ts';
+import { declareMachines } from '../protocols/coordination/primitives/state-machines/machine-handle.ts';
+import {
+  maxMachines,
+  type StateMachinesReducer,
+  topicOf,
+} from '../protocols/coordination/primitives/state-machines/reducer.ts';
+import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+
+/** How long a group without rows waits for a validator to declare, in milliseconds: if it is connected, and if not. */
+const connectedMs = 5_000;
+const absentMs = 500;
+const askAgainMs = 100;
+
+/** Returns the format that the declarations allow, or 0. Validators of an earlier release come to the same result. */
+export function declaredFormat(machines: StateMachinesReducer, validators: readonly NodeId[], format: number): number {
+  const have = ({ name, version }: AnyStateMachine): NodeId[] =>
+    validators.filter((node) => machines.hasDeclared(node, name, version));
+  const upgraded = have(formatMachine);
+  if (upgraded.length === validators.length && upgraded.length > 0) return newestFormat;
+  // Clients cannot use a group without rows, so it does not wait for a validator that it has never heard of.
+  const goesOn =
+    format < rowsFormat &&
+    have(withoutAbsent).length > validators.length / 2 &&
+    validators.every((node) => upgraded.includes(node) || !machines.knows(node));
+  return goesOn ? newestFormat : machines.versionOf(formatMachine.name);
+}
+
+export interface Declaration {
+  readonly tools: Pick<CoordinationTools, 'client' | 'clock'>;
+  /** The application's state machines. */
+  readonly machines: readonly AnyStateMachine[];
+  readonly isConnected: (validator: NodeId) => boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Declares this validator's formats and machines. Rejects like `declareMachines`. */
+export async function declareFormats({ tools, machines, isConnected, signal }: Declaration): Promise<void> {
+  const { client, clock } = tools;
+  const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+  const all = withFormatMachine(machines);
+  // Before format 7 the formats have no slots of their own. A machine that is left out stays active, if it is.
+  await declareMachines(tools, all.slice(0, maxMachines), signal);
+  const began = clock.now();
+  while (!(await client.retry((within) => client.hasFormat(rowsFormat, within), persistence))) {
+    if (clock.now() - began >= absentMs) {
+      const behind = (await client.retry((within) => validatorsBehind(client, within), persistence)) ?? [];
+      if (!behind.some(isConnected) || clock.now() - began >= connectedMs) {
+        await declareMachines(tools, [withoutAbsent, ...all].slice(0, maxMachines), signal);
+        break;
+      }
+    }
+    await pause(clock, askAgainMs, signal);
+  }
+  if (all.length < maxMachines) return;
+  const read = async (over: AbortSignal) => (await client.hasFormat(newestFormat, { signal: over })) || undefined;
+  await client.until({ topic: topicOf(formatMachine.name), read, signal });
+  await declareMachines(tools, all, signal);
+}
