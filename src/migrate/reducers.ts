@@ -1,4 +1,5 @@
 /** Which reducers each earlier format has, and how their state becomes rows. */
+import * as v from 'valibot';
 import { isOnRows, type Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
 import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
@@ -36,7 +37,22 @@ export function inFormat(format: number, today: Reducers): Reducers {
   if (format >= 7) return today;
   for (const reducer of today) if (reducer instanceof StateMachinesReducer) reducer.hasReservedSlots = false;
   const in6 = replaced(today, inMemoryUpTo6(today));
-  return format === 6 ? in6 : replaced(in6, inMemoryUpTo5()).filter((reducer) => !isOnRows(reducer));
+  if (format === 6) return in6;
+  return replaced(in6, inMemoryUpTo5()).flatMap((reducer) => (isOnRows(reducer) ? [] : withoutLaterField(reducer)));
+}
+
+/** The field that format 6 added to the commands of a reducer in memory. */
+const addedIn6: Readonly<Record<string, string>> = { names: 'epoch', totals: 'span' };
+
+function withoutLaterField(reducer: AnyReducer): AnyReducer {
+  const field = addedIn6[reducer.name];
+  if (field === undefined) return reducer;
+  return Object.assign(reducer, {
+    commands: v.pipe(
+      reducer.commands,
+      v.check((command) => !(field in command)),
+    ),
+  });
 }
 
 const replaced = (reducers: Reducers, former: readonly AnyReducer[]): Reducers => [

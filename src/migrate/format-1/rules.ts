@@ -20,7 +20,7 @@ const unlimited = ['auction', 'barrier', 'grant', 'machines', 'names', 'quotas']
 
 /** Changes a fresh reducer, and returns it. A reducer that format 1 did not have stays as it is. */
 export function withOldRules(reducer: AnyReducer): AnyReducer {
-  const { name, commandsInFormat5: commands = reducer.commands } = reducer;
+  const { name, commands } = reducer;
   const maxStateBytes = unlimited.includes(name) ? Number.POSITIVE_INFINITY : maxBytes[name];
   if (maxStateBytes !== undefined) Object.assign(reducer, { maxStateBytes, countsBytes: true });
   if (name === 'grant' || name === 'names') {
@@ -28,7 +28,7 @@ export function withOldRules(reducer: AnyReducer): AnyReducer {
       v.looseObject({ leaseMs: whole(maxLeaseMs, dayMs) }),
       v.check((command) => v.is(commands, { ...command, leaseMs: maxLeaseMs })),
     );
-    Object.assign(reducer, { commandsInFormat5: v.union([commands, withLongLease]) });
+    Object.assign(reducer, { commands: v.union([commands, withLongLease]) });
   }
   return name === 'grant' ? Object.assign(reducer, { unconfirmedLeaseMs: 10_000 }) : reducer;
 }

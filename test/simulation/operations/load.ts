@@ -96,8 +96,7 @@ export class Load {
 
   /** Lets each workload delete what it has stored. Call it in the program's process. */
   async clear(program: Program, mesh: Mesh): Promise<void> {
-    for (const [name, workload] of this.#workloadsOf(mesh))
-      await workload.clear?.(this.#client(name, program, mesh));
+    for (const [name, workload] of this.#workloadsOf(mesh)) await workload.clear?.(this.#client(name, program, mesh));
   }
 
   #workloadsOf(mesh: Mesh): [string, Workload][] {

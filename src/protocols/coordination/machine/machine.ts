@@ -207,15 +207,10 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
     const reducer = this.#reducer(parsed);
-    const checked = reducer && valid(this.#commandsOf(reducer), parsed);
+    const checked = reducer && valid(reducer.commands, parsed);
     if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
     if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
     return this.#memory.apply(reducer, checked, client, command.length);
-  }
-
-  #commandsOf(reducer: Reducers[number]): v.GenericSchema<unknown, { kind: string }> {
-    const isFormer = !isOnRows(reducer) && this.format < rowsFormat;
-    return (isFormer && reducer.commandsInFormat5) || reducer.commands;
   }
 
   #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {

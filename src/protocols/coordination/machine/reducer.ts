@@ -19,8 +19,6 @@ export interface Reducer<Command extends { kind: string } = never, Query extends
   readonly maxStateBytes: number;
   /** A command or query of another shape is answered with `INVALID_ARGUMENT` and changes nothing. */
   readonly commands: v.GenericSchema<unknown, Command>;
-  /** What it takes until the group has left format 5, if that is less: earlier validators refuse the rest. */
-  readonly commandsInFormat5?: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
   /** True if the reducer enforces `maxBytes` by its own count. Otherwise the machine measures it and sets `isFull`. */
   readonly countsBytes?: true;

@@ -25,7 +25,7 @@ const maxSessions = 10_000;
 const maxPage = 256;
 
 const session = whole();
-/** The epoch of the client's process. Only format 6 accepts it. */
+/** The epoch of the client's process. */
 const epoch = v.optional(whole());
 
 const nameCommand = v.variant('kind', [
@@ -40,10 +40,6 @@ const nameCommand = v.variant('kind', [
   v.strictObject({ kind: v.literal('names.release'), session, id, token: whole() }),
   v.strictObject({ kind: v.literal('names.close'), session }),
 ]);
-const formerCommand = v.pipe(
-  nameCommand,
-  v.check((command) => !('epoch' in command)),
-);
 const nameQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('names.owner'), id }),
   /** The names of a session, in the order of the ids. */
@@ -94,7 +90,6 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly name = 'names';
   readonly maxStateBytes = 8 << 20;
   readonly commands = nameCommand;
-  readonly commandsInFormat5 = formerCommand;
   readonly queries = nameQuery;
   readonly #sessions = new Map<number, Session>();
   readonly #ofNode = new Map<NodeId, Session>();

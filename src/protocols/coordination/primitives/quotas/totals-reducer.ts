@@ -49,7 +49,7 @@ export const maxWants = 256;
 
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal));
 
-const utcReport = v.strictObject({
+const report = v.strictObject({
   kind: v.literal('totals.report'),
   limit,
   per: v.picklist(periods),
@@ -62,9 +62,8 @@ const utcReport = v.strictObject({
   reserved: amount,
   /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
   wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
+  span: v.optional(v.strictTuple([whole(), whole()])),
 });
-
-const report = v.strictObject({ ...utcReport.entries, span: v.optional(v.strictTuple([whole(), whole()])) });
 
 export type TotalsCommand = v.InferOutput<typeof report>;
 
@@ -97,7 +96,6 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
   readonly name = 'totals';
   readonly maxStateBytes = 4 << 20;
   readonly commands = report;
-  readonly commandsInFormat5 = utcReport;
   readonly queries = v.never();
   readonly countsBytes = true;
   readonly #totals = new Map<string, Total>();
