@@ -112,3 +112,13 @@ test('format 7 begins with the declaration of the last validator, and is kept in
   replica.machine.restore(before);
   expect(replica.machine.format).toBe(6);
 });
+
+test('a session of names takes its epoch only after the switch', () => {
+  const replica = upgrading();
+  const command = { kind: 'names.renew', session: 1, epoch: 5 };
+  const answer = () => decodeValue(replica.step({ client: 0, afterMs: 5, command }).answer);
+  const malformed = { value: ['INVALID_ARGUMENT', { reason: 'malformed' }] };
+  expect(answer()).toMatchObject(malformed);
+  for (const client of [0, 1, 2]) replica.step(declaring(client));
+  expect(answer()).not.toMatchObject(malformed);
+});

@@ -1,6 +1,5 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ArchiveReducer } from '../../../../../src/agents/states/reducer.ts';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { maxNamesPerNode, NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
@@ -37,8 +36,6 @@ describe('sessions', () => {
 
   test('ends when more validators report the exit of its process than may be malicious', () => {
     const m = new Subject();
-    expect(m.run('n', 0, { ...claim(m.open('n', 0), 'x'), epoch: 5 })[0]).toBe('INVALID_ARGUMENT'); // In format 5.
-    m.machine = new CoordinationMachine([new NamesReducer(), new ArchiveReducer()]);
     m.run('n', 0, { ...claim(m.open('n', 0), 'x'), epoch: 5 });
     m.run('earlier', 0, claim(m.open('earlier', 0), 'y'));
     const isHeldAfter = (validator: string, node: string, epoch: number, id: string): boolean => {
