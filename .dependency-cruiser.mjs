@@ -7,7 +7,7 @@ import { join } from 'node:path';
  *   base  ←  storage, crdt, p2p  ←  protocols  ←  agents  ←  migrate  ←  node  ←  control  ←  index.ts  ←  integrations  ←  cli
  *
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
- * `test/tooling/import-rules.test.ts` plants violations and checks that each of these rules reports them.
+ * `test/tooling/import-rules.slow.test.ts` plants violations and checks that each of these rules reports them.
  *
  * @type {import('dependency-cruiser').IConfiguration}
  */

@@ -1,6 +1,16 @@
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { testFiles, tier } from './test/tiers.ts';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { find, longest, testFiles, tier } from './test/tiers.ts';
+
+/** In a fresh clone vitest knows no durations, and would go by the size of files alone. */
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const long = new Set(find(longest).map((file) => resolve(import.meta.dirname, file)));
+    const rank = ({ moduleId }: TestSpecification): number => (long.has(resolve(moduleId)) ? 0 : 1);
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
+  }
+}
 
 export default defineConfig({
   test: {
@@ -16,7 +26,8 @@ export default defineConfig({
       MASTRA_OFFLINE: '1',
     },
     include: testFiles(tier),
-    tags: [{ name: 'large', description: 'Takes seconds because of its size, and is left to npm run test:all.' }],
+    tags: [{ name: 'large', description: 'Takes more than a second, and is left to npm run test:slow.' }],
+    sequence: { sequencer: LongestFirst },
     setupFiles: ['test/setup.ts'],
     // Only a test that hangs reaches these limits, even on a slow and busy machine.
     testTimeout: 300_000,

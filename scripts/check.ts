@@ -22,6 +22,8 @@ interface Check {
   readonly isLive?: boolean;
   /** Whether it runs `dist` (see `test/programs.ts`). Then the check `build` runs before it. */
   readonly usesBuild?: boolean;
+  /** Earlier checks of its stage that must have ended before it starts. */
+  readonly after?: readonly string[];
   /** The tests and seeds that vitest is limited to. */
   readonly tier?: Tier;
 }
@@ -31,82 +33,85 @@ const importedFolders = ['src', 'test', 'bench', 'examples', 'scripts'];
 /** Only a check that hangs takes so long, also on a slow and busy machine. */
 const limitMinutes = 60;
 
-/** Checks of one row run side by side. */
-type Rows = readonly (readonly Check[])[];
+/** Stages run one after the other. The checks of a stage run side by side, unless they name others in `after`. */
+type Stages = readonly (readonly Check[])[];
 
 const build: Check = { name: 'build', what: 'the package, in dist', command: ['node', 'scripts/build.ts'] };
 
-const quick: Rows = [
-  [
-    build,
-    { name: 'types', what: 'tsc, strict, of the source', command: ['tsc', '-p', 'tsconfig.source.json'] },
-    {
-      name: 'page-types',
-      what: 'the same for what runs in a browser',
-      command: ['tsc', '-p', 'tsconfig.browser.json'],
-    },
-    { name: 'lint', what: 'biome', command: ['biome', 'check', '--error-on-warnings', '.'] },
-    {
-      name: 'imports',
-      what: 'directions and cycles',
-      command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
-    },
-    { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
-    {
-      name: 'dependencies',
-      what: 'knip: users install only what src imports',
-      command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'],
-    },
-  ],
-  [
-    {
-      name: 'tests',
-      what: 'vitest: units, contracts, one seed of each simulation, smoke tests',
-      command: ['vitest', 'run'],
-      tier: 'quick',
-      isLive: true,
-      usesBuild: true,
-    },
-  ],
+const quick: readonly Check[] = [
+  build,
+  { name: 'types', what: 'tsc, strict, of the source', command: ['tsc', '-p', 'tsconfig.source.json'] },
+  { name: 'page-types', what: 'the same for what runs in a browser', command: ['tsc', '-p', 'tsconfig.browser.json'] },
+  { name: 'lint', what: 'biome', command: ['biome', 'check', '--error-on-warnings', '.'] },
+  {
+    name: 'imports',
+    what: 'directions and cycles',
+    command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
+  },
+  { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
+  {
+    name: 'tests',
+    what: 'vitest: units, contracts in one process, smoke tests',
+    command: ['vitest', 'run'],
+    tier: 'quick',
+    isLive: true,
+    usesBuild: true,
+  },
 ];
 
-const slow: Rows = [
-  [
-    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
-    {
-      name: 'package',
-      what: 'the package from a tarball and from git, as users get it',
-      command: ['node', 'scripts/check-package.ts'],
-      usesBuild: true,
-    },
-    { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'] },
-    { name: 'tool-types', what: 'tsc of scripts, benchmarks and tests', command: ['tsc'] },
-  ],
-  [
-    {
-      name: 'slow-tests',
-      what: 'vitest: real processes, hosts and attackers, and more seeds',
-      command: ['vitest', 'run'],
-      tier: 'slow',
-      isLive: true,
-      usesBuild: true,
-    },
-  ],
-  [{ name: 'large', what: 'vitest: tests of large sizes', command: ['vitest', 'run'], tier: 'large', usesBuild: true }],
+/** `package` takes minutes and uses one core at most, so the others run beside it in turn. */
+const slow: readonly Check[] = [
+  {
+    name: 'package',
+    what: 'the package from a tarball and from git, as users get it',
+    command: ['node', 'scripts/check-package.ts'],
+    usesBuild: true,
+  },
+  { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
+  {
+    name: 'dependencies',
+    what: 'knip: users install only what src imports',
+    command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'],
+  },
+  { name: 'tool-types', what: 'tsc of scripts, benchmarks and tests', command: ['tsc'] },
+  { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'], after: ['tool-types'] },
+  {
+    name: 'releases',
+    what: 'the released commits, built once for the tests that run them',
+    command: ['node', 'scripts/build-releases.ts'],
+    after: ['docs'],
+  },
+  {
+    name: 'large',
+    what: 'vitest: tests that take seconds, and contracts on real connections',
+    command: ['vitest', 'run'],
+    tier: 'large',
+    usesBuild: true,
+    after: ['examples', 'docs'],
+  },
+  {
+    name: 'slow-tests',
+    what: 'vitest: real processes, connections and attackers, and all seeds of the simulations',
+    command: ['vitest', 'run'],
+    tier: 'slow',
+    isLive: true,
+    usesBuild: true,
+    after: ['examples', 'releases', 'large'],
+  },
 ];
 
 /** Returns the checks with these names, and the build if they need it. */
-function named(names: readonly string[]): Rows {
-  const all = [...quick, ...slow];
+function named(names: readonly string[]): Stages {
+  const all = [quick, slow];
   const known = all.flat().map(({ name }) => name);
   const unknown = names.filter((name) => !known.includes(name));
   if (unknown.length > 0) refuse(`There is no check called ${unknown.join(', ')}. There are: ${known.join(', ')}.`);
   const needsBuild = all.flat().some(({ name, usesBuild }) => usesBuild && names.includes(name));
-  return all.map((row) => row.filter((check) => names.includes(check.name) || (needsBuild && check === build)));
+  return all.map((stage) => stage.filter((check) => names.includes(check.name) || (needsBuild && check === build)));
 }
 
 /** Returns the checks for a change. The compiler runs incrementally, so its second run takes seconds. */
-async function fast(alsoTests: readonly string[]): Promise<Rows> {
+async function fast(alsoTests: readonly string[]): Promise<Stages> {
   const missing = alsoTests.filter((path) => !existsSync(join(root, path)));
   if (missing.length > 0) refuse(`There is no file or folder ${missing.join(', ')}.`);
   const changed = changedFiles(root);
@@ -137,12 +142,12 @@ function refuse(why: string): never {
   process.exit(2);
 }
 
-function chosen([first, ...others]: readonly string[]): Rows | Promise<Rows> {
-  if (first === undefined) return quick;
+function chosen([first, ...others]: readonly string[]): Stages | Promise<Stages> {
+  if (first === undefined) return [quick];
   if (first === '--fast') return fast(others);
   if (first !== '--all' && first !== '--slow') return named([first, ...others]);
   if (others.length > 0) return named(others);
-  return first === '--all' ? [...quick, ...slow] : [[build], ...slow];
+  return first === '--all' ? [quick, slow] : [[build, ...slow]];
 }
 
 interface Outcome {
@@ -169,7 +174,8 @@ async function run(check: Check): Promise<Outcome> {
   const [program, ...args] = check.command;
   const report = join(root, `node_modules/.cache/vitest-${process.pid}-${check.name}.json`);
   if (program === 'vitest') args.push('--reporter=default', '--reporter=json', `--outputFile.json=${report}`);
-  if (check.tier !== undefined) args.push(`--tagsFilter=${check.tier === 'large' ? '' : '!'}large`);
+  if (check.tier === 'large') args.push('--tagsFilter=large');
+  if (check.tier === 'quick' || check.tier === 'fast') args.push('--tagsFilter=!large');
   const started = performance.now();
   const child = spawn(program, args, {
     cwd: root,
@@ -208,11 +214,21 @@ async function run(check: Check): Promise<Outcome> {
   return { check, passed, seconds, failedTests };
 }
 
-const rows = await chosen(process.argv.slice(2));
+function runStage(checks: readonly Check[]): Promise<Outcome[]> {
+  const outcomes = new Map<string, Promise<Outcome>>();
+  for (const check of checks) {
+    const earlier = [...(check.after ?? []), ...(check.usesBuild ? [build.name] : [])];
+    const outcome = Promise.all(earlier.map((name) => outcomes.get(name))).then(() => run(check));
+    outcomes.set(check.name, outcome);
+  }
+  return Promise.all(outcomes.values());
+}
+
+const stages = await chosen(process.argv.slice(2));
 console.log(`Node ${process.version}\n`);
 const started = performance.now();
 const outcomes: Outcome[] = [];
-for (const row of rows) outcomes.push(...(await Promise.all(row.map(run))));
+for (const stage of stages) outcomes.push(...(await runStage(stage)));
 
 const failed = outcomes.filter((outcome) => !outcome.passed);
 console.log(`\nIn ${((performance.now() - started) / 1000).toFixed(0)} s:`);

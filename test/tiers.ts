@@ -1,38 +1,74 @@
 /**
- * The tiers of tests. `npm test` runs the `quick` tier, and `npm run test:all` adds `slow` and `large`. A test is quick
- * unless its file is listed here, or it has the tag `large`. Vitest alone runs any file that it is given, in full.
+ * The tiers of tests. A test is slow if it starts real processes or connections, simulates a network, or takes more
+ * than a second. All others are quick, and so are a few smoke tests of the first two kinds. `npm test` runs the quick
+ * ones, and `npm run test:slow` the rest. Vitest alone runs any file that it is given, in full.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** `fast` is for `npm run test:fast`: the seeds of the quick tier, in any file that it names. */
+/**
+ * `slow` runs whole files. `large` runs the tests with that tag in the other files. `fast` is for `npm run test:fast`:
+ * the seeds of the quick tier, in any file that it names.
+ */
 export type Tier = 'fast' | 'quick' | 'slow' | 'large';
 
 /** The tier that this run is limited to. */
 export const tier = (['fast', 'quick', 'slow', 'large'] as const).find((name) => name === process.env['QUORATE_TIER']);
 
-/** Tests of real processes, hosts, attackers and releases, and whole meshes on real connections. */
 const slow = [
-  'test/{adversary,mesh,network,process,releases}/**/*.test.ts',
+  'test/{adversary,mesh,network,process,releases,simulation}/**/*.test.ts',
+  'test/p2p/libp2p/*.test.ts',
   'test/docs/programs.test.ts',
   'test/**/*.slow.test.ts',
 ];
 
-/** The few of those that are quick all the same. They show that the parts work together outside a simulation. */
-const smoke = ['test/mesh/create-mesh.test.ts', 'test/process/{agreement,cli}.test.ts'];
+/** The files in those folders that are quick all the same: one or two cheap ones for each part. */
+export const smoke = [
+  'test/mesh/create-mesh.test.ts',
+  'test/process/cli.test.ts',
+  ...['dialer', 'frames', 'gossip', 'muxer', 'network-key', 'tls'].map((name) => `test/p2p/libp2p/${name}.test.ts`),
+  ...[
+    'agents/mistakes',
+    'agents/sleep',
+    'agents/supervision',
+    'documents',
+    'hybrid/scope',
+    'infrastructure/limiter',
+    'infrastructure/monitors',
+    'membership/joining',
+    'messaging/outcomes',
+    'pbft/simulation',
+    'tasks',
+    'variables/convergence',
+    'whole-mesh',
+    'workflows/spreading',
+  ].map((name) => `test/simulation/${name}.test.ts`),
+];
+
+/** Files that take minutes. They start first, so that no core is idle while one of them ends the run. */
+export const longest = [
+  'test/simulation/operations/*.test.ts',
+  'test/process/{browser,repo,site,stores}.test.ts',
+  'test/releases/*.test.ts',
+  'test/docs/programs.test.ts',
+];
 
 const root = join(import.meta.dirname, '..');
-const find = (patterns: readonly string[]): string[] =>
+
+/** Returns the files that match, as paths from the root of the project. */
+export const find = (patterns: readonly string[]): string[] =>
   globSync(patterns, { cwd: root }).map((file) => file.replaceAll('\\', '/'));
 
-const has = (file: string, text: string): boolean => readFileSync(join(root, file), 'utf8').includes(text);
+const has = (file: string, text: RegExp): boolean => text.test(readFileSync(join(root, file), 'utf8'));
 
 /** Returns the test files that have tests of `wanted`, or all test files. */
 export function testFiles(wanted?: Tier): string[] {
   const all = find(['test/**/*.test.ts']).sort();
-  const onlySlow = new Set(find(slow)).difference(new Set(find(smoke)));
+  const onlySlow = new Set(find(slow)).difference(new Set(smoke));
+  // The quick tier tries only the first seed, and a part of a property's cases.
+  const isSlow = (file: string): boolean => onlySlow.has(file) || has(file, /\/seeds\.ts';/);
   if (wanted === 'quick') return all.filter((file) => !onlySlow.has(file));
-  // A simulation has its first seed in the quick tier, and its other seeds in the slow one.
-  if (wanted === 'slow') return all.filter((file) => onlySlow.has(file) || has(file, "/seeds.ts'"));
-  return wanted === 'large' ? all.filter((file) => has(file, "tags: ['large']")) : all;
+  if (wanted === 'slow') return all.filter(isSlow);
+  // `forMeshes` gives the tag to its suite on real connections.
+  return wanted === 'large' ? all.filter((file) => !isSlow(file) && has(file, /\['large'\]|\bforMeshes\(/)) : all;
 }

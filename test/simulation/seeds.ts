@@ -3,7 +3,7 @@ import { tier } from '../tiers.ts';
 const isQuick = tier === 'quick' || tier === 'fast';
 
 /**
- * Which seeds a simulation runs with: the first in `npm test`, all of `usually` in `npm run test:all`, and as many as
+ * Which seeds a simulation runs with: the first in `npm test`, all of `usually` in `npm run test:slow`, and as many as
  * asked for in `npm run soak -- --seeds N --first M`. A failure names its seed; `--first SEED --seeds 1` repeats it.
  * The `known` seeds once failed, and are always added, except in a soak.
  */
@@ -12,9 +12,6 @@ export function seeds(usually: number, known: readonly number[] = []): number[] 
   const first = Number(process.env['QUORATE_FIRST_SEED'] ?? 1);
   const all = Array.from({ length: Number(asked ?? usually) }, (_, i) => first + i);
   if (asked !== undefined) return all;
-  // The slow tier leaves out what the quick one has run, unless that would leave a suite empty.
-  const others = all.slice(1).filter((seed) => !known.includes(seed));
-  if (tier === 'slow' && others.length > 0) return others;
   return [...new Set([...(isQuick ? all.slice(0, 1) : all), ...known])];
 }
 

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { testsOf } from '../../scripts/touched.ts';
-import { testFiles } from '../tiers.ts';
+import { find, longest, smoke, testFiles } from '../tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -12,18 +12,28 @@ describe('the tiers', () => {
     expect(testFiles()).toContain('test/tooling/tiers.test.ts');
   });
 
-  it('have every simulation in the quick one, and real processes but for smoke tests in the slow one', () => {
-    const simulations = testFiles().filter((file) => file.startsWith('test/simulation/') && !file.includes('.slow.'));
-    expect(testFiles('quick')).toEqual(expect.arrayContaining([...simulations, 'test/process/cli.test.ts']));
+  it('have real processes and simulations in the slow one, but for smoke tests', () => {
+    expect(testFiles('quick')).toEqual(expect.arrayContaining(smoke));
     expect(testFiles('quick')).not.toContain('test/process/site.test.ts');
+    expect(testFiles('quick')).not.toContain('test/simulation/operations/operations.test.ts');
     expect(testFiles('slow')).toContain('test/simulation/tasks.test.ts');
     expect(testFiles('slow')).not.toContain('test/base/runtime/backoff.test.ts');
-    expect(testFiles('large')).toContain('test/simulation/hybrid/reconnect.test.ts');
+  });
+
+  it('run the large tests of a file once', () => {
+    expect(testFiles('large')).toEqual(
+      expect.arrayContaining(['test/storage/chunk-file.test.ts', 'test/contract/workflows.test.ts']),
+    );
+    expect(new Set(testFiles('large')).intersection(new Set(testFiles('slow')))).toEqual(new Set());
+  });
+
+  it('name only files that exist as the longest', () => {
+    expect(longest.filter((pattern) => find([pattern]).length === 0)).toEqual([]);
   });
 
   it.each([
     [{ QUORATE_TIER: 'quick' }, [1, 3, 77], [1]],
-    [{ QUORATE_TIER: 'slow' }, [2, 4], [1]],
+    [{ QUORATE_TIER: 'slow' }, [1, 2, 3, 4, 77], [1]],
     [{}, [1, 2, 3, 4, 77], [1]],
     [{ QUORATE_SEEDS: '2', QUORATE_FIRST_SEED: '9' }, [9, 10], [9, 10]],
   ])('divide the seeds: %o', (env, ofFour, ofOne) => {

@@ -140,7 +140,9 @@ describe('FeedStore', () => {
     expect(alice.get(alice.self, 'registry', 'x')).toEqual({ tags: ['a'] });
   });
 
-  it('does not grow by 10,000 writes of what is already there, nor by 10,000 duplicates (behaviour 17)', () => {
+  it('does not grow by 10,000 writes of what is already there, nor by 10,000 duplicates (behaviour 17)', {
+    tags: ['large'],
+  }, () => {
     const alice = storeOf('alice');
     const bob = storeOf('bob');
     alice.set('registry', 'a', 1);
@@ -632,7 +634,7 @@ describe('FeedStore limits', () => {
 describe('FeedStore against hostile authors', () => {
   const hostile = new HostileAuthor('mallory');
 
-  it('never throws, keeps its bounds and everybody else’s entries, whatever is signed', () => {
+  it('never throws, keeps its bounds and everybody else’s entries, whatever is signed', { tags: ['large'] }, () => {
     const limits = { maxTotalBytes: 20_000, maxAuthors: 3 };
     fc.assert(
       fc.property(
