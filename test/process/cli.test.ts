@@ -108,16 +108,8 @@ describe('a node in the foreground', () => {
   });
 
   it('is found well by the doctor', async () => {
-    const examine = async () => {
-      const { code, out } = await quorate(runtime, 'doctor', '--json');
-      return { code, checks: jsonLines(out) };
-    };
-    const isBusy = ({ checks }: Awaited<ReturnType<typeof examine>>) =>
-      checks.some(({ check, level }) => check === 'event loop' && level === 'fail');
-    // On a busy machine the node is right to say that it is late.
-    let examined = await examine();
-    while (isBusy(examined)) examined = await examine();
-    const { code, checks } = examined;
+    const { code, out } = await quorate(runtime, 'doctor', '--json');
+    const checks = jsonLines(out);
     expect(checks.filter(({ level }) => level === 'fail')).toEqual([]);
     expect(checks.map(({ check }) => check)).toEqual(
       expect.arrayContaining(['running', 'control', 'data', 'key', 'port']),

@@ -41,7 +41,7 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     checkVersions(mesh),
     ...(dataDir === undefined ? [ok('data', identity)] : checkDataDir(dataDir)),
     checkClock(mesh, checkups),
-    checkEventLoop(status),
+    await checkEventLoop(status, signal),
     checkListening(status, checkups),
     ...(await Promise.all(bootstrap.map((address) => checkBootstrap(status, address, signal)))),
     checkMembers(status),
@@ -144,13 +144,24 @@ function checkClock({ membership }: Mesh, checkups: Checkups): Finding {
   return ok('clock', checkups.length === 0 ? 'runs evenly' : 'runs evenly, and agrees with those of the neighbours');
 }
 
-function checkEventLoop({ lag }: Status): Finding {
+/** The lag is that of the worst recent pause, which may have been the machine's. It fails only if the pauses go on. */
+async function checkEventLoop({ lag }: Status, signal: AbortSignal): Promise<Finding> {
   const ms = Math.round(lag.eventLoopMs);
   const found = `timers fire ${ms} ms late`;
   if (ms < 100) return ok('event loop', found);
-  const advice =
-    'A long computation is blocking this process. Move it to a worker thread, or split it into short steps.';
-  return (ms < 1_000 ? warn : fail)('event loop', `this process is busy: ${found}`, advice);
+  const remedy = 'to a worker thread, or split it into short steps.';
+  if (ms >= 1_000 && (await timerLatenessMs(signal)) >= 500) {
+    const advice = `A long computation is blocking this process. Move it ${remedy}`;
+    return fail('event loop', `this process is busy: ${found}`, advice);
+  }
+  const advice = `If this repeats, check the load of the machine. Move any long computation ${remedy}`;
+  return warn('event loop', `this process is busy: ${found}`, advice);
+}
+
+async function timerLatenessMs(signal: AbortSignal): Promise<number> {
+  const dueAt = performance.now() + 100;
+  await pause(100, undefined, { signal });
+  return performance.now() - dueAt;
 }
 
 function checkListening({ addresses, mode }: Status, checkups: Checkups): Finding {

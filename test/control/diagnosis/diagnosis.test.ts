@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MeshStatus } from '../../../src/admin.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { checkDataDir, checkNodeVersion, diagnose, dial } from '../../../src/control/diagnosis/diagnosis.ts';
@@ -189,7 +189,7 @@ describe('a node', () => {
 
   it.each<[string, string, Partial<MeshStatus>]>([
     ['event loop', 'warn', { lag: { eventLoopMs: 400, feedsBehind: 0 } }],
-    ['event loop', 'fail', { lag: { eventLoopMs: 4_000, feedsBehind: 0 } }],
+    ['event loop', 'warn', { lag: { eventLoopMs: 4_000, feedsBehind: 0 } }],
     ['feeds', 'warn', { lag: { eventLoopMs: 0, feedsBehind: 3 } }],
     ['port', 'fail', { mode: 'cluster' }],
     ['members', 'warn', { members: { alive: 3, suspect: 0, unreachable: 1, removed: 0, left: 0 } }],
@@ -203,6 +203,12 @@ describe('a node', () => {
   ])('%s: %s', async (name, level, changes) => {
     const found = (await check(changes)).find((one) => one.check === name);
     expect(found).toMatchObject({ level, advice: expect.any(String) });
+  });
+
+  it('fails a process that is still being blocked', { tags: ['large'] }, async () => {
+    const blocking = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700));
+    onTestFinished(() => clearInterval(blocking));
+    expect(levels(await check({ lag: { eventLoopMs: 4_000, feedsBehind: 0 } }))['event loop']).toBe('fail');
   });
 
   const tuned = (part: Record<string, unknown>): Partial<MeshStatus> =>
