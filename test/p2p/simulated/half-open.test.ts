@@ -21,3 +21,27 @@ it('a connection that one side drops as silent ends on the other side too', asyn
       if (from.isConnected(to.self)) await world.settled(from.open(to.self, '/test/1'));
   }
 });
+
+it('the probe of a connection to a former process ends no connection to the present one', async () => {
+  for (let seed = 1; seed <= 50; seed++) {
+    const world = new SimulatedWorld({ seed, delay: { minMs: 1, maxMs: 100 } });
+    const identity = createIdentity(world.rng.bytes(32));
+    const [a, former] = [world.network(createIdentity(world.rng.bytes(32))), world.network(identity, { epoch: 1 })];
+    const dial = (from: typeof a, to: typeof a) => from.connect(to.addresses()[0] as string, { timeoutMs: 20_000 });
+    for (const network of [a, former]) await network.start();
+    await world.settled(dial(a, former));
+    // Its goodbye is lost, so `a` probes the old connection when the new process dials. It ends during the probe.
+    world.forgetConnections([a], [former]);
+    await world.settled(former.stop());
+    const present = world.network(identity, { epoch: 2 });
+    const lost: string[] = [];
+    present.on('peer:disconnected', ({ peer }) => lost.push(peer));
+    await present.start();
+    const first = Promise.allSettled([dial(present, a)]);
+    await world.run(500);
+    a.hangUp(former.self);
+    await world.settled(Promise.all([first, Promise.allSettled([dial(a, present)])]));
+    await world.run(5_000);
+    expect([lost, present.isConnected(a.self)], `seed ${seed}`).toEqual([[], true]);
+  }
+});
