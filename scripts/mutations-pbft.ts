@@ -1,7 +1,8 @@
 /**
- * `node scripts/mutations-pbft.ts [--only NAME] [--seconds 20] [--both]`: plants one bug at a time in a copy of
- * the agreement protocol and sees it caught, by the simulation or else by the scripted scenarios. A suite that
- * lets one through is no proof of anything. Exit code 1 when a bug survives or no longer fits the source.
+ * `node scripts/mutations-pbft.ts [--only NAME] [--seconds 20] [--both] [--dry-run]`: plants one bug at a time in a
+ * copy of the agreement protocol and sees it caught, by the simulation or else by the scripted scenarios. A suite that
+ * lets one through is no proof of anything. Exit code 1 when a bug survives or no longer fits the source. `--dry-run`
+ * checks only that they fit.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -339,9 +340,19 @@ const { values } = parseArgs({
     only: { type: 'string' },
     seconds: { type: 'string', default: '20' },
     both: { type: 'boolean', default: false },
+    'dry-run': { type: 'boolean', default: false },
   },
 });
 const root = join(import.meta.dirname, '..');
+const chosen = mutations.filter(({ name }) => name.includes(values.only ?? ''));
+const sourceOf = ({ file }: Mutation, checkout: string): string => join(checkout, 'src/protocols/pbft', file);
+const stale = chosen.filter((one) => readFileSync(sourceOf(one, root), 'utf8').split(one.find).length !== 2);
+for (const { name, file } of stale)
+  console.log(`STALE     ${name}: ${file} does not have the text to change exactly once`);
+console.log(`${chosen.length - stale.length} of ${chosen.length} bugs fit the source.`);
+if (stale.length > 0 || chosen.length === 0) process.exit(1);
+if (values['dry-run']) process.exit(0);
+
 const copy = mkdtempSync(join(tmpdir(), 'quorate-mutations-'));
 for (const path of ['src', 'test', 'scripts', 'package.json', 'tsconfig.json', 'vitest.config.ts']) {
   cpSync(join(root, path), join(copy, path), { recursive: true });
@@ -364,15 +375,12 @@ const suites = {
 };
 let survivors = 0;
 try {
-  for (const mutation of mutations) {
-    if (values.only !== undefined && !mutation.name.includes(values.only)) continue;
-    const path = join(copy, 'src/protocols/pbft', mutation.file);
+  // A suite that fails anyway would seem to catch every bug.
+  const broken = run(suites.simulation) ?? run(suites.scenarios);
+  if (broken !== undefined) throw new Error(`The suites fail without a planted bug: ${broken}`);
+  for (const mutation of chosen) {
+    const path = sourceOf(mutation, copy);
     const original = readFileSync(path, 'utf8');
-    if (original.split(mutation.find).length !== 2) {
-      console.log(`STALE     ${mutation.name}: ${mutation.file} no longer has the text to change exactly once`);
-      survivors++;
-      continue;
-    }
     writeFileSync(
       path,
       original.replace(mutation.find, () => mutation.replace),
