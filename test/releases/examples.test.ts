@@ -4,7 +4,7 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { globSync, mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -37,6 +37,12 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   '40d65591': [],
 };
 
+/** The check `examples` runs such an example already. One that loads other files of its folder may differ in those. */
+function isAsToday(project: string, example: string): boolean {
+  const [released, today] = [readFileSync(join(project, example), 'utf8'), join(root, 'examples', example)];
+  return existsSync(today) && readFileSync(today, 'utf8') === released && !released.includes("'./");
+}
+
 describe.each(releases)('%s', (release) => {
   const sources = sourcesOf(release, 'examples', 'tsconfig.json');
   afterAll(() => sources[Symbol.dispose]());
@@ -60,7 +66,7 @@ describe.each(releases)('%s', (release) => {
     expect(stdout).toBe('');
   });
 
-  test.each(examples)('%s runs', async (example) => {
+  test.each(examples.filter((example) => !isAsToday(project, example)))('%s runs', async (example) => {
     const state = mkdtempSync(join(sources.folder, 'state-'));
     const env = { ...process.env, NODE_OPTIONS: execArgv.join(' '), QUORATE_STATE_DIR: state };
     const child = spawn(process.execPath, [example], {

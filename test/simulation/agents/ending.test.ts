@@ -102,6 +102,7 @@ it('casts by key that follow a move are not lost when the agent finishes after t
   disposed.resolve();
   await moved;
   await mesh.advance(5_000);
+  // Messages that follow an agent to another node may overtake each other (docs/calls.md).
   expect(got.sort()).toEqual(numbers);
 });
 
