@@ -35,7 +35,7 @@ export interface Channel {
   /** Stops reading until `resume` is called, which applies backpressure to the peer. */
   pause(): void;
   resume(): void;
-  /** Closes the channel gracefully, after sending the queued frames. */
+  /** Closes the channel gracefully, after sending the queued frames. Never rejects. */
   close(): Promise<void>;
   /** Closes the channel immediately. The peer sees an error. */
   abort(reason: Error): void;

@@ -12,6 +12,7 @@ type Resolve = (host: string, options: { readonly all: true }) => Promise<Lookup
 export async function isOfThisMachine(address: string, resolve: Resolve = lookup): Promise<boolean> {
   const target = hostAndPort(address);
   if (target === undefined) return false;
+  // biome-ignore lint/plugin/no-swallowed-errors: a page cannot look up names, and the dial reports any other failure.
   const found = await resolve(target.host, { all: true }).catch(() => []);
   // One name may resolve to all machines of a mesh. Such a name does not identify this machine.
   return found.length > 0 && found.every(isOwn());
@@ -45,6 +46,7 @@ function isOwn(): (entry: LookupAddress) => boolean {
 
 /** Returns this machine's addresses, or none if listing them fails: in a sandbox, or without a free file descriptor. */
 function ownAddresses(): readonly string[] {
+  // biome-ignore lint/plugin/no-swallowed-errors: each runtime and sandbox refuses with its own error.
   try {
     return Object.values(networkInterfaces()).flatMap((entries) => entries?.map((entry) => entry.address) ?? []);
   } catch {

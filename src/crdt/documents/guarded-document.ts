@@ -183,6 +183,7 @@ export class GuardedDocument {
 }
 
 function isStateVector(bytes: Uint8Array): boolean {
+  // biome-ignore lint/plugin/no-swallowed-errors: Yjs throws anything for a peer's bad bytes.
   try {
     return Y.decodeStateVector(bytes).values().every(Number.isSafeInteger);
   } catch {

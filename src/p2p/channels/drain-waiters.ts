@@ -1,5 +1,15 @@
 /** Callers that wait for a channel's buffer to fall below its high-water mark. Used by every kind of `Channel`. */
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { Channel } from '../network.ts';
+
+/** Resolves with true when the channel has drained, and with false if it ends first. */
+export function whenDrained(channel: Pick<Channel, 'drained'>): Promise<boolean> {
+  return channel.drained().then(
+    () => true,
+    // biome-ignore lint/plugin/no-swallowed-errors: it is the reason of the end, which `onClose` receives.
+    () => false,
+  );
+}
 
 export class DrainWaiters {
   #drained: PromiseWithResolvers<void> | undefined;

@@ -5,10 +5,12 @@
  * and its owner is notified if it is dropped. A frame that was passed to the channel may have arrived.
  */
 
+import { isOneOf } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import type { Channel, Network } from '../network.ts';
+import { whenDrained } from './drain-waiters.ts';
 
 /** Is notified of the outcome of a frame. */
 export interface FrameOwner {
@@ -53,8 +55,9 @@ export async function reach(
   await ensureConnected(peer, signal);
   try {
     return await network.open(peer, protocol, { signal });
-  } catch {
+  } catch (error) {
     signal.throwIfAborted();
+    if (!isOneOf(error, 'PEER_UNREACHABLE')) throw error;
     await ensureConnected(peer, signal);
     return network.open(peer, protocol, { signal });
   }
@@ -202,14 +205,11 @@ export class OutboundChannel {
 
   #waitUntilDrained(channel: Channel): void {
     this.#congested = true;
-    channel.drained().then(
-      () => {
-        if (this.#channel !== channel) return;
-        this.#congested = false;
-        this.#flush();
-      },
-      () => undefined, // Closed: #onClose drops the queue.
-    );
+    void whenDrained(channel).then((isOpen) => {
+      if (!isOpen || this.#channel !== channel) return;
+      this.#congested = false;
+      this.#flush();
+    });
   }
 
   #flush(): void {

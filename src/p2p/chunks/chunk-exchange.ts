@@ -116,7 +116,15 @@ export class ChunkExchange {
     };
     const link =
       this.#links.get(peer) ??
-      new ChunkLink({ peer, network, clock, ensureConnected, protocol: this.#protocol, onEnd });
+      new ChunkLink({
+        peer,
+        network,
+        clock,
+        ensureConnected,
+        protocol: this.#protocol,
+        onError: this.#parts.onError,
+        onEnd,
+      });
     this.#links.set(peer, link);
     return link;
   }

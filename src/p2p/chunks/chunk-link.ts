@@ -5,13 +5,16 @@
  * while answers come about as fast as on an idle link, and shrinks when they queue up, in the network or for a
  * processor. This is the idea of LEDBAT (RFC 6817). Requests take turns, so a small one never waits for a large one.
  */
+
 import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
+import { isOneOf } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { channelDuplex, mapping } from '../channels/channel-duplex.ts';
 import { type OutboundChannelOptions, reach } from '../channels/outbound-channel.ts';
+import type { Channel } from '../network.ts';
 import { decodeAnswer, encodeRequest, type Hash, maxWindow } from './frames.ts';
 
 /** The delay that a transfer may add to the link, in milliseconds. */
@@ -35,6 +38,7 @@ export interface Ask {
 export interface LinkParts extends Pick<OutboundChannelOptions, 'network' | 'protocol' | 'ensureConnected'> {
   readonly peer: NodeId;
   readonly clock: Clock;
+  readonly onError: (error: unknown, where: string) => void;
   /** Called once. The link cannot be used again. */
   readonly onEnd: (hasFailed: boolean) => void;
 }
@@ -63,6 +67,7 @@ export class ChunkLink {
   /** For each ask that has not ended, the number of its requests in flight. */
   readonly #owed = new Map<Ask, number>();
   readonly #inFlight: Request[] = [];
+  #channel: Channel | undefined;
   #window = firstWindow;
   /** The shortest round trip since the link was last idle, in milliseconds. */
   #baseMs = Number.POSITIVE_INFINITY;
@@ -72,7 +77,11 @@ export class ChunkLink {
     // Whatever ends the pipelines, the peer has failed if it still owes an answer. The fetch then asks another.
     const end = (): void => this.end(this.#inFlight.length > 0);
     this.#alarm = new Alarm(parts.clock, end);
-    this.#run().then(end, end);
+    this.#run().then(end, (error: unknown) => {
+      const isLost = this.#ending.signal.aborted || this.#channel?.closed !== false;
+      if (!isLost && !isOneOf(error, 'DATA_DIR_UNUSABLE', 'STOPPED')) parts.onError(error, 'fetching chunks');
+      end();
+    });
   }
 
   get isBusy(): boolean {
@@ -132,6 +141,7 @@ export class ChunkLink {
     const channel = await (ensureConnected === undefined
       ? network.open(peer, protocol, { signal })
       : reach({ peer, protocol, network, ensureConnected }, signal));
+    this.#channel = channel;
     if (signal.aborted) return channel.abort(signal.reason);
     signal.addEventListener('abort', () => channel.abort(signal.reason));
     const { source, sink } = channelDuplex(channel);

@@ -9,7 +9,7 @@
  * The connection's door offers nothing else (door.ts). A middleware checks every stream again, in both directions.
  */
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
-import { QuorateError } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -166,7 +166,7 @@ export class Connections {
     try {
       session.greetOn(await session.connection.newStream(helloProtocol));
     } catch (error) {
-      if (!isUnsupported(error)) session.abort('no hello was possible');
+      if (!isUnsupported(error)) session.abort(`no hello was possible (${messageOf(error)})`);
       else if (session.isForMesh || !session.trusted || !this.#welcome(session)) session.abort(notQuorate);
     }
   }

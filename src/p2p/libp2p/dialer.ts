@@ -194,10 +194,11 @@ function parse(address: string): Multiaddr {
 async function hostOf(address: Multiaddr): Promise<string> {
   const { type, host } = tryGetNetConfig(address) ?? {};
   if (host === undefined || type === 'ip4' || type === 'ip6') return networkOf(address);
+  // biome-ignore lint/plugin/no-swallowed-errors: a page cannot look up names, and the dial reports any other failure.
   try {
     return subnetOf((await lookup(host)).address);
   } catch {
-    return host; // The dial will fail too, and report the cause.
+    return host;
   }
 }
 

@@ -2,6 +2,7 @@
 
 import type { ConnectionEncrypter, Startable } from '@libp2p/interface';
 import type { TLSComponents } from '@libp2p/tls';
+import { whenSettled } from '../../base/catching.ts';
 import { type Clock, realClock, type Timer } from '../../base/runtime/clock.ts';
 import { hasLibp2pTls } from '../../base/runtimes.ts';
 import { loadedWhenUsed, notingWrongPeer, withBoundedMuxerChoice } from './encrypters.ts';
@@ -23,7 +24,7 @@ function tls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter &
       ...create(components),
       start() {
         timer = realClock.after(loadTlsAfterMs, () => {
-          loading = load().catch(() => undefined); // Each connection reports the failure.
+          loading = whenSettled(load()); // Each connection reports the failure.
         });
       },
       async stop() {

@@ -422,10 +422,11 @@ export class Libp2pNetwork implements Network {
   // Boundaries.
 
   #reportError(error: unknown, where: string): void {
+    // biome-ignore lint/plugin/no-swallowed-errors: the handler of errors itself threw, so nobody is left to tell.
     try {
       this.#options.onError(error, where);
     } catch {
-      // The error handler itself threw. An exception here would crash the process from inside libp2p.
+      // An exception here would crash the process from inside libp2p.
     }
   }
 }

@@ -60,6 +60,7 @@ export class Probes {
   met(connection: Connection): void {
     if (!this.#isNeeded || this.#libp2p === undefined) return;
     // Some guests do not answer. As in libp2p, topologies then do not hear of the peer.
+    // biome-ignore lint/plugin/no-swallowed-errors: the application's identify throws anything for a bad answer.
     (this.#libp2p.services['identify'] as Identify).identify(connection).catch(() => undefined);
   }
 

@@ -11,10 +11,12 @@
  * A node that can be dialled includes its addresses when it requests a connection. The target then dials it directly,
  * and the relay is not needed.
  */
+
 import type { MultiaddrConnection } from '@libp2p/interface';
 import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { asError } from '../../base/errors.ts';
@@ -22,6 +24,7 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { relayedAddress, relayOf } from '../../base/identity/relayed-address.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
+import { whenDrained } from '../channels/drain-waiters.ts';
 import { Allowances } from '../limits/allowance.ts';
 import type { Channel, ChannelReceiver, Network } from '../network.ts';
 import { notConnected, unanswered } from '../network-errors.ts';
@@ -210,10 +213,8 @@ export class Relays implements RelayedConnections {
     const own = addresses.filter(
       (address) => address.endsWith(`/p2p/${node}`) && dials.allows(address.startsWith('/dns') ? nameCost : 1),
     );
-    return Promise.any(own.map((address) => this.#port.dial(address, returnMs))).then(
-      () => true,
-      () => false,
-    );
+    const dialled = Promise.any(own.map((address) => this.#port.dial(address, returnMs)));
+    return (await dialled.catch(ignoring(AggregateError))) !== undefined;
   }
 }
 
@@ -273,10 +274,7 @@ function passing(from: Channel, to: Channel, ended = (): void => undefined): Cha
     onFrame(frame) {
       if (to.send(frame) || to.closed) return;
       from.pause();
-      to.drained().then(
-        () => from.resume(),
-        () => undefined,
-      );
+      void whenDrained(to).then((isOpen) => isOpen && from.resume());
     },
     onClose(error) {
       ended();

@@ -146,6 +146,7 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
     const mark = (): void => {
       done = true;
     };
+    // biome-ignore lint/plugin/no-swallowed-errors: the promise is returned. `whenSettled` would take more microtasks.
     promise.then(mark, mark);
     await this.until(() => done, maxMs);
     return promise;

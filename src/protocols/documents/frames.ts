@@ -85,6 +85,7 @@ export function awarenessUpdate({ client, clock, json }: ClientState): Uint8Arra
 
 /** Returns undefined for bytes that are not a frame. The content of updates and state vectors is checked later. */
 export function decodeFrame(bytes: Uint8Array): Frame | undefined {
+  // biome-ignore lint/plugin/no-swallowed-errors: lib0 throws anything for a peer's bad bytes.
   try {
     const reader = new Reader(bytes);
     const type = types[reader.number(types.length - 1)] as (typeof types)[number];

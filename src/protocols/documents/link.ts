@@ -2,6 +2,7 @@
  * This node's link to one peer: a channel that is opened on demand, opened again with a backoff, and closed when idle.
  * Either side may open it. If both do, the one that the lower id opened stays.
  */
+import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { type Clock, every, type Rng, type Timer } from '../../base/runtime/clock.ts';
@@ -128,7 +129,10 @@ export class Link {
     using opening = new Deadline(clock, openTimeoutMs);
     this.#opening = opening;
     // Membership reports why a peer cannot be reached.
-    const channel = await open(this.peer, opening.signal).catch(() => undefined);
+    const channel = await open(this.peer, opening.signal).catch((error: unknown) => {
+      if (!opening.signal.aborted && !isQuorateError(error)) this.#parts.onError(error, 'opening a link for documents');
+      return undefined;
+    });
     this.#opening = undefined;
     if (channel !== undefined) this.#use(channel, self < this.peer);
     else if (this.#wire === undefined) {

@@ -2,6 +2,7 @@
  * One document that this node holds. It is in memory while it is open here, or while a session needs it. All decisions
  * are made in `#decide`, from the present state, in a microtask after anything has changed.
  */
+import { ignoring, whenSettled } from '../../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
@@ -136,7 +137,10 @@ export class Room {
     this.#release();
     using farewell = new Deadline(this.#parts.clock, farewellMs);
     // The changes are safe on this node, and reach a slow peer later.
-    await Promise.allSettled([saving, this.#until(isConfirmed, farewell.signal)]);
+    const confirmed = this.#until(isConfirmed, farewell.signal).catch(
+      ignoring('STOPPED', () => farewell.signal.aborted),
+    );
+    await Promise.all([whenSettled(saving), confirmed]);
     await saving;
     if (handle.refusal !== undefined) throw handle.refusal;
   }
@@ -147,7 +151,7 @@ export class Room {
     for (const session of this.#peers.sessions()) session.leave(reason);
     this.#peers.stop();
     this.look();
-    await Promise.allSettled([this.#loading]); // Whoever began it reports a failure.
+    await whenSettled(this.#loading); // Whoever began it reports a failure.
     this.#unload();
     await this.#unloading;
   }
@@ -273,7 +277,7 @@ export class Room {
     this.#hub = undefined;
     this.#loading = undefined;
     // The store writes the changes when it can, and health reports its problem until then.
-    this.#unloading = hub.unload().catch(() => undefined);
+    this.#unloading = whenSettled(hub.unload());
   }
 
   #dropTicket(): void {

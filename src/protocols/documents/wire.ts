@@ -3,11 +3,13 @@
  * as fast as the peer reads, so small frames pass between the pieces. A peer that costs too much time is read more
  * slowly, which slows it down and loses nothing.
  */
+
 import { pipe } from 'it-pipe';
 import { asError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { TokenBucket } from '../../base/runtime/token-bucket.ts';
 import { channelDuplex } from '../../p2p/channels/channel-duplex.ts';
+import { whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { decodeFrame, encodeFrame, type Frame, type Message } from './frames.ts';
 import { maxBacklogBytes, pieceBytes } from './limits.ts';
@@ -75,8 +77,7 @@ export class Wire {
     if (this.#channel.send(frame)) return true;
     if (this.#channel.closed) return false;
     if (this.#backlog === undefined) {
-      const ignore = (): void => undefined; // The reading side reports the end of the channel.
-      this.#channel.drained().then(() => this.#onDrained(), ignore);
+      void whenDrained(this.#channel).then((isOpen) => isOpen && this.#onDrained());
     }
     this.#backlog = (this.#backlog ?? 0) + frame.length;
     if (this.#backlog > maxUnreadBytes) this.abort(new Error('The peer does not read.'));

@@ -8,7 +8,7 @@
 import * as v from 'valibot';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { decodeAnyForm } from '../../base/encoding/payload.ts';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { asError, isQuorateError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -54,8 +54,7 @@ export function answerCheckups({ network, clock, membership }: CheckupParts): vo
   };
   network.handle(checkupProtocol, { maxFrameBytes, maxInboundPerPeer: 1 }, (channel) => {
     channel.listen({ onFrame: () => channel.abort(new Error('Nothing was asked.')), onClose: () => undefined });
-    if (allowances.of(channel.peer).allows())
-      answer(channel).catch(() => undefined); // The asking node has disconnected.
+    if (allowances.of(channel.peer).allows()) answer(channel).catch((error: unknown) => channel.abort(asError(error)));
     else channel.abort(new Error('Asked too often.'));
   });
 }
@@ -117,7 +116,7 @@ async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checku
         clockAheadMs,
         addresses: answer.map(([address, problem]) => ({ address, problem: problem ?? undefined })),
       });
-      channel.close().catch(() => undefined);
+      void channel.close();
     },
     onClose: (error) => reject(error ?? new Error('It did not answer.')),
   });

@@ -3,6 +3,7 @@
  * run, or a member that connects to this node. The join is complete when the first exchange of feeds with it is done.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { type QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Logger } from '../../base/reporting/log.ts';
@@ -71,7 +72,7 @@ export class Joiner {
     this.#options = options;
     this.#former = new Map(options.former);
     // Avoid an unhandled rejection if joining fails while no caller is waiting.
-    this.#joined.promise.catch(() => undefined);
+    void whenSettled(this.#joined.promise);
     const isMember = (peer: NodeId): boolean => {
       const state = membership.get(peer)?.state;
       return host.hasLinks() && (state === 'alive' || state === 'suspect');
@@ -140,7 +141,7 @@ export class Joiner {
       return;
     }
     this.#joinThrough(peer);
-    await this.#joined.promise.catch(() => undefined);
+    await whenSettled(this.#joined.promise);
   }
 
   /** Joins through a member that has connected to this node, if no bootstrap address is left to wait for. */

@@ -6,7 +6,7 @@
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
-import { type Clock, pause, type Rng } from '../../base/runtime/clock.ts';
+import { type Clock, delay, type Rng } from '../../base/runtime/clock.ts';
 import { callListener } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
@@ -227,7 +227,7 @@ export class Attempts {
   async #pause(ms: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<boolean> {
     const { clock } = this.#host;
     if (clock.now() + ms >= deadlineAt) return false;
-    await pause(clock, ms, signal).catch(() => undefined); // If the caller cancelled, the next attempt reports it.
+    await delay(clock, ms, signal); // If the caller cancelled, the next attempt reports it.
     return true;
   }
 }

@@ -37,11 +37,11 @@ export class FrameReader {
     return frame;
   }
 
-  /** Pauses the channel until `until` settles and all its other pauses have ended. */
-  async pause(channel: Channel, until: Promise<void>): Promise<void> {
+  /** Pauses the channel until `until` resolves and all its other pauses have ended. */
+  async pause(channel: Channel, until: Promise<unknown>): Promise<void> {
     this.#paused.set(channel, (this.#paused.get(channel) ?? 0) + 1);
     channel.pause();
-    await Promise.allSettled([until]);
+    await until;
     const others = (this.#paused.get(channel) ?? 1) - 1;
     if (others > 0) this.#paused.set(channel, others);
     else {

@@ -254,9 +254,10 @@ function withError(error: QuorateError, frameBytes: number, start: (out: Payload
     );
   let { data } = error;
   let plain: Uint8Array;
+  // biome-ignore lint/plugin/no-swallowed-errors: a getter in the handler's data may throw anything.
   try {
     plain = attempt(Math.min(maxErrorBytes, frameBytes - maxHeaderBytes), { data });
-  } catch (_unfit) {
+  } catch {
     const { agent, method, reason, name, message, code } = data;
     const texts = Object.entries({ agent, method, reason, name, message, code }).filter(
       ([, value]) => typeof value === 'string' && value.length <= 1_024,

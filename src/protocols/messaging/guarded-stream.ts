@@ -2,6 +2,7 @@
  * A stream that a policy must admit, and whose outcome is reported to that policy. It opens when the first item is
  * requested. Until that item arrives, the message may still be redirected to another agent.
  */
+import { whenSettled } from '../../base/catching.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { AttemptEnd } from './call-policy.ts';
 import { notDelivered, unknownOutcome } from './outcome.ts';
@@ -34,7 +35,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
 
   next(): Promise<IteratorResult<Item>> {
     const step = this.#last.then(() => this.#step());
-    this.#last = step.catch(() => undefined);
+    this.#last = whenSettled(step);
     return step;
   }
 

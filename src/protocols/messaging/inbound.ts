@@ -2,9 +2,11 @@
  * The callee's side of one channel. It turns a peer's requests into invocations, and their outcomes into frames. All
  * input is untrusted, and is charged to the peer's quotas.
  */
+
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import { whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { via } from './caller.ts';
@@ -116,7 +118,7 @@ export class InboundChannel {
     if (channel.closed || channel.send(frame) || this.#paused) return;
     // The peer is not reading its replies. Stop reading its requests until it does.
     this.#paused = true;
-    void this.#host.reader.pause(channel, channel.drained()).then(() => {
+    void this.#host.reader.pause(channel, whenDrained(channel)).then(() => {
       this.#paused = false;
     });
   }

@@ -3,6 +3,7 @@
  * A plain reply becomes a stream of one item. Items are copied, as they would be over the network.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
@@ -96,7 +97,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
 
   next(): Promise<IteratorResult<Item>> {
     const step = this.#last.then(() => this.#step());
-    this.#last = step.catch(() => undefined);
+    this.#last = whenSettled(step);
     return step;
   }
 

@@ -6,6 +6,7 @@
  * caller is free to change its object meanwhile. The same holds for options and criteria.
  */
 
+import { ignoring } from '../../base/catching.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -227,7 +228,7 @@ export class LocalMessaging implements Messaging {
    */
   async drain(signal?: AbortSignal): Promise<{ readonly unfinished: number }> {
     this.dispatcher.startDraining();
-    await untilAborted(this.dispatcher.idle(), signal).catch(() => undefined); // Only the signal rejects it.
+    await untilAborted(this.dispatcher.idle(), signal).catch(ignoring((error) => error === signal?.reason));
     return { unfinished: this.dispatcher.active };
   }
 

@@ -181,7 +181,7 @@ export class PeerLink {
   /** Closes the channels if no call is in flight. This signals to a draining peer that it has answered everything. */
   #closeIfIdle(): void {
     if (this.#size > 0) return;
-    for (const channel of [this.call, this.bulk]) channel.close().catch((error: Error) => channel.abort(error));
+    for (const channel of [this.call, this.bulk]) void channel.close();
   }
 
   #find(id: number, head?: ReplyHead): LinkedCall | undefined {

@@ -182,7 +182,8 @@ export class RemoteCall implements LinkedCall {
       if (link.catchingUp === target) link.catchingUp = undefined;
       this.#settleNow();
     };
-    caughtUp.then(done, done); // The reply is valid even if replication fails to catch up.
+    // biome-ignore lint/plugin/no-swallowed-errors: only the abort or a stop ends the wait, and the reply stays valid.
+    caughtUp.then(done, done);
   }
 
   #settleNow(): void {

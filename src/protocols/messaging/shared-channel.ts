@@ -7,7 +7,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { DrainWaiters } from '../../p2p/channels/drain-waiters.ts';
+import { DrainWaiters, whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../../p2p/network.ts';
 import { channelEnded } from '../../p2p/network-errors.ts';
 import { sharedProtocol } from './frames.ts';
@@ -120,10 +120,7 @@ export class SharedChannel {
   #give(channel: Channel, frame: Uint8Array): void {
     if (channel.send(frame) || channel.closed) return;
     this.#isCongested = true;
-    channel.drained().then(
-      () => this.#flush(channel),
-      () => undefined, // Closed: `onClose` ends the lanes.
-    );
+    void whenDrained(channel).then((isOpen) => isOpen && this.#flush(channel));
   }
 
   #flush(channel: Channel): void {

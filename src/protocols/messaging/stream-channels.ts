@@ -81,7 +81,7 @@ export class StreamChannels {
     const forget = (): void => {
       if (isCurrent()) this.#sharing = undefined;
     };
-    const close = (): void => void channel?.close().catch((error: Error) => channel?.abort(error));
+    const close = (): void => void channel?.close();
     const shared: SharedChannel = new SharedChannel(peer, {
       onIdle: () => {
         linger?.cancel();
@@ -101,7 +101,8 @@ export class StreamChannels {
       if (!isCurrent()) close();
     };
     const opened = open();
-    opened.catch(forget); // Its lanes report the error.
+    // biome-ignore lint/plugin/no-swallowed-errors: its lanes report the error.
+    opened.catch(forget);
     return { shared, opened };
   }
 }

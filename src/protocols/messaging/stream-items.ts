@@ -3,6 +3,7 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
+import { whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { encodeItem, type Frame, itemCost } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
@@ -207,7 +208,7 @@ export class ItemPump {
         return { kind: 'threw', error };
       }
       this.#credit.spend(itemCost(frame.length));
-      if (!this.#channel.send(frame) && !(await this.#drained())) return { kind: 'stopped' };
+      if (!this.#channel.send(frame) && !(await whenDrained(this.#channel))) return { kind: 'stopped' };
     }
   }
 
@@ -227,14 +228,5 @@ export class ItemPump {
     this.#wake = undefined;
     timer?.cancel();
     return this.#credit.open && !this.#stopped;
-  }
-
-  async #drained(): Promise<boolean> {
-    try {
-      await this.#channel.drained();
-      return true;
-    } catch (_closed) {
-      return false; // The channel's onClose reports the reason.
-    }
   }
 }

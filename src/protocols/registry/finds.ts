@@ -5,7 +5,9 @@
  * The answer need not be trusted. The asking node fetches the signed feeds of the named nodes and reads the records
  * there. So the answering node can hide an agent, but cannot invent one.
  */
+
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -71,7 +73,7 @@ export function answerFinds(parts: AnsweringParts): void {
             channel.send(encodeValue(nodesWith(parts, asked.criteria, channel.peer)));
             allowance.take(Math.max(0, clock.now() - began - 1));
           }
-          channel.close().catch(() => undefined); // The asking node has disconnected.
+          void channel.close();
         } catch (error) {
           channel.abort(error as Error);
         }
@@ -186,7 +188,7 @@ export class Finds {
     const { registry } = this.#parts;
     const ids = registry.query({}, { scope: 'node' }).map(({ id }) => id);
     for (let at = 0; at < ids.length; at += maxIds) {
-      await this.#ask({ ids: ids.slice(at, at + maxIds) }, 'own ids').catch(() => undefined); // Retried in a minute.
+      await this.#ask({ ids: ids.slice(at, at + maxIds) }, 'own ids').catch(ignoring('NOT_DELIVERED')); // Retried in a minute.
     }
   }
 
@@ -207,6 +209,7 @@ export class Finds {
       if (nodes.length > most) throw new Error('More nodes than were asked for.');
       const others = nodes.filter((node) => node !== self);
       // A node whose agents do not arrive in time is ignored.
+      // biome-ignore lint/plugin/no-swallowed-errors: `hold` rejects only on a deadline or a stop.
       await Promise.allSettled(others.map((node) => hold(node, source, deadline.signal)));
     };
     // Ask the sources concurrently, so that a silent one does not delay the others.
@@ -237,7 +240,7 @@ function listenOnce(channel: Channel, resolve: (frame: Uint8Array) => void, reje
   channel.listen({
     onFrame(frame) {
       resolve(new Uint8Array(frame));
-      channel.close().catch(() => undefined); // The other side has closed it.
+      void channel.close();
     },
     onClose: (error) => reject(error ?? new Error('Closed without an answer.')),
   });

@@ -5,6 +5,7 @@
  * total time. The bytes sent to it are bounded too. exchanges.ts limits how often a peer may start an exchange.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { asError } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { differingBuckets } from '../../crdt/feeds/digest.ts';
@@ -75,8 +76,8 @@ class Exchange {
     this.#parts = parts;
     this.#intake = new Intake(parts.store, parts.clock);
     // These promises may never be awaited, so prevent unhandled rejections.
-    this.#buckets.promise.catch(ignoreHere);
-    this.#heads.promise.catch(ignoreHere);
+    void whenSettled(this.#buckets.promise);
+    void whenSettled(this.#heads.promise);
     this.#total = parts.clock.after(totalMs, () => channel.abort(new Error('The exchange took too long.')));
     this.#idle = this.#startIdle();
   }
@@ -202,6 +203,3 @@ class Exchange {
     if (received.verdict === 'reject') throw new SyncViolation(`invalid envelope: ${received.reason}`);
   }
 }
-
-/** Ignores a rejection. Code that awaits the promise still sees it, and the exchange itself rejects with the cause. */
-function ignoreHere(): void {}

@@ -8,6 +8,7 @@
  * written and renamed over it. This is also how the journal recovers from a full disk.
  */
 
+import { ignoring, whenSettled } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, every, type Timer } from '../../base/runtime/clock.ts';
@@ -122,7 +123,7 @@ export class FeedJournal {
       this.#former = [];
       this.#rewriteSoon();
     });
-    this.#write().catch(ignored);
+    this.#write().catch(logged);
   }
 
   /**
@@ -138,7 +139,7 @@ export class FeedJournal {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     const last = this.#store === undefined ? undefined : this.#write();
     this.#isClosed = true;
-    await last?.catch(ignored);
+    await last?.catch(logged);
     // Wait even for a stalled write, because nothing may be written once the directory has another owner.
     await this.#running;
     this.#timer?.cancel();
@@ -160,7 +161,7 @@ export class FeedJournal {
   #schedule(waitMs: number): void {
     this.#timer ??= this.#parts.clock.after(waitMs, () => {
       this.#timer = undefined;
-      this.#write().catch(ignored);
+      this.#write().catch(logged);
     });
   }
 
@@ -172,7 +173,7 @@ export class FeedJournal {
       this.#next = undefined;
       return this.#writeNow();
     });
-    this.#running = writing.catch(ignored);
+    this.#running = whenSettled(writing);
     this.#next = this.#inTime(writing);
     return this.#next;
   }
@@ -206,8 +207,8 @@ export class FeedJournal {
     const { files } = this.#parts;
     const file = this.#file;
     this.#file = undefined;
-    await file?.close().catch(ignored);
-    await files.remove(nextName).catch(ignored); // Free the space of the partial file.
+    await cleanUp(file?.close());
+    await cleanUp(files.remove(nextName)); // Free the space of the partial file.
     this.#schedule(retryMs);
     return this.#report(cause);
   }
@@ -259,14 +260,17 @@ export class FeedJournal {
       this.#end = end;
       this.#longest = Math.max(smallBytes, growth * end);
     } catch (error) {
-      await file.close().catch(ignored);
+      await cleanUp(file.close());
       throw error;
     }
   }
 }
 
-/** Ignores an error that was already reported, or that the next write will report. */
-function ignored(): void {}
+/** A failed write has been logged, and is tried again. */
+const logged = ignoring(QuorateError);
+
+// biome-ignore lint/plugin/no-swallowed-errors: it follows a failure that is being reported.
+const cleanUp = (step: Promise<unknown> | undefined): Promise<unknown> | undefined => step?.catch(() => undefined);
 
 /** Writes the records of these envelopes at `at`, in large chunks. Returns the offset after the last one. */
 async function append(file: LogFile, at: number, envelopes: readonly Uint8Array[]): Promise<number> {

@@ -93,10 +93,10 @@ export class Publisher {
     else {
       queueMicrotask(() => {
         if (!this.#scheduled || !this.#started) return;
+        // biome-ignore lint/plugin/no-swallowed-errors: the timer tries again, and its clock reports a failure.
         try {
           this.flushNow();
         } catch {
-          // Retry from the timer, where a failure is reported.
           this.#scheduled = true;
           this.#wait();
         }

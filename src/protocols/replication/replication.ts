@@ -108,7 +108,12 @@ export class Replication {
     const onDiffers = (peer: NodeId): void => this.#exchanges.request(peer, 'relaxed');
     this.#digests = new PeerDigests(clock, rng, store.rootDigest(), onDiffers);
     const intake = new Intake(store, clock);
-    const shared = { store, network, onViolation: (peer: NodeId, why: string) => this.#exchanges.violated(peer, why) };
+    const shared = {
+      store,
+      network,
+      onViolation: (peer: NodeId, why: string) => this.#exchanges.violated(peer, why),
+      onError: (error: unknown, peer: NodeId) => parts.log('warn', 'A subscription to feeds failed.', { peer, error }),
+    };
     this.#subscriptions = new Subscriptions({
       ...shared,
       allows: (peer) => this.#exchanges.allows(peer),

@@ -7,7 +7,9 @@
  * missing. If no member with all feeds is reachable, as in an isolated zone, partial nodes serve each other.
  */
 
+import { isOneOf } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import { asError } from '../../base/errors.ts';
 import { type NodeId, publicKeyFromNodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
@@ -17,7 +19,7 @@ import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
 import { channelDuplex } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import { connectionLost } from '../../p2p/network-errors.ts';
+import { connectionLost, unanswered } from '../../p2p/network-errors.ts';
 import type { HeldPart } from './held-part.ts';
 import { anybody, partProtocol } from './subscriptions.ts';
 import { decodeSync, encodeSync } from './sync-wire.ts';
@@ -44,6 +46,7 @@ export interface SourcesParts {
   /** Processes an envelope. Returns false if no honest peer would send it. */
   take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
   onViolation(peer: NodeId, reason: string): void;
+  onError(error: unknown, peer: NodeId): void;
 }
 
 /** How long a source may be silent while it has an unfinished request. */
@@ -136,7 +139,7 @@ export class Sources {
     for (const { peer, reject } of this.#waiters) reject(connectionLost(peer));
     for (const { channel, silence } of this.#sources.values()) {
       silence.timer?.cancel();
-      await channel.close().catch(() => undefined); // The channel was already lost.
+      await channel.close();
     }
   }
 
@@ -181,15 +184,18 @@ export class Sources {
   async #open(peer: NodeId): Promise<void> {
     const { network, clock } = this.#parts;
     this.#opening = peer;
+    let channel: Channel | undefined;
     try {
-      using deadline = new Deadline(clock, idleTimeoutMs, () => new Error('No answer.'));
-      const channel = await network.open(peer, partProtocol, { signal: deadline.signal });
+      using deadline = new Deadline(clock, idleTimeoutMs, () => unanswered(peer, 'it opened no channel in time'));
+      channel = await network.open(peer, partProtocol, { signal: deadline.signal });
       this.#opening = undefined; // Clear it now, because `#listen` runs until the channel ends.
       if (this.#hasStopped) channel.abort(new Error('This node is stopping.'));
       else await this.#listen(channel);
-    } catch {
-      // Try another peer now, and this one again later.
+    } catch (error) {
+      if (channel?.closed !== true && !isOneOf(error, 'PEER_UNREACHABLE', 'STOPPED')) this.#parts.onError(error, peer);
+      channel?.abort(asError(error));
     }
+    // Try another peer now, and this one again later.
     if (this.#opening === peer) this.#opening = undefined;
     if (this.#hasStopped) return;
     this.#rest(peer);

@@ -9,6 +9,7 @@
  * Pending data is tracked per feed, not per envelope, so a slow reader costs no extra memory.
  */
 
+import { asError } from '../../base/errors.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../base/identity/node-id.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
@@ -36,6 +37,7 @@ export interface SubscriptionsParts {
   /** Processes and forwards an envelope from the peer. Returns false if no honest peer would send it. */
   take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
   onViolation(peer: NodeId, reason: string): void;
+  onError(error: unknown, peer: NodeId): void;
 }
 
 export class Subscriptions {
@@ -74,7 +76,7 @@ export class Subscriptions {
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const { channel } of this.#subscribers) channel.close().catch(() => undefined); // Already lost.
+    for (const { channel } of this.#subscribers) void channel.close();
   }
 }
 
@@ -104,9 +106,15 @@ class Subscriber {
         this.#parts.onViolation(channel.peer, problem);
         channel.abort(new Error(`Protocol violation: ${problem}.`));
       }
-    } catch {
-      // The connection was lost. The peer will subscribe again, here or at another node.
+    } catch (error) {
+      this.#fail(error);
     }
+  }
+
+  /** Usually the channel has ended. The peer will subscribe again, here or at another node. */
+  #fail(error: unknown): void {
+    if (!this.channel.closed) this.#parts.onError(error, this.channel.peer);
+    this.channel.abort(asError(error));
   }
 
   onHead(author: NodeId, store: StoreName): void {
@@ -169,9 +177,7 @@ class Subscriber {
   #send(): void {
     if (this.#isSending) return;
     this.#isSending = true;
-    this.#sendAll().catch(() => {
-      this.#isSending = false; // The channel has ended, and `run` with it.
-    });
+    this.#sendAll().catch((error: unknown) => this.#fail(error));
   }
 
   async #sendAll(): Promise<void> {

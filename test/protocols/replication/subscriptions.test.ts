@@ -31,6 +31,7 @@ function subscribe(store: FeedStore) {
     onCost: () => undefined,
     take: async () => true,
     onViolation: (_peer, reason) => void violations.push(reason),
+    onError: (error) => void violations.push(String(error)),
   });
   const heads = [{ store: 'members' as const, epoch: 0, seq: 0, hash: new Uint8Array(0) }];
   const authors = [{ key: anybody, quarantined: false, heads }];

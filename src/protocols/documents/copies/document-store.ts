@@ -2,7 +2,9 @@
  * The documents that this node keeps. The changes of all of them are written together, a moment after they were made.
  * When a write fails, the documents in memory are the truth: they are written whole once the disk works again.
  */
+
 import type * as Y from 'yjs';
+import { whenSettled } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
@@ -62,7 +64,7 @@ export class DocumentStore {
     this.#parts = parts;
     this.#openStore = parts.open ?? (async () => inMemory);
     // `problem` and the log report a failure.
-    this.#alarm = new Alarm(parts.clock, () => void this.#write().catch(() => undefined));
+    this.#alarm = new Alarm(parts.clock, () => void whenSettled(this.#write()));
   }
 
   /** Says why changes do not reach the disk, if they do not. */
@@ -133,7 +135,7 @@ export class DocumentStore {
       return this.#closeStore();
     };
     const end = async (): Promise<void> => {
-      await Promise.allSettled(saving);
+      await Promise.all(saving.map(whenSettled)); // The next write reports what they could not save.
       await this.#write().finally(() => this.#enqueue(closeForGood));
     };
     try {
@@ -232,7 +234,7 @@ export class DocumentStore {
     } catch (error) {
       for (const copy of this.#writing) copy.rewrite();
       this.#isDamaged ||= isDamage(error);
-      // Closing can only fail for the same reason.
+      // biome-ignore lint/plugin/no-swallowed-errors: closing can only fail for the reason that is thrown below.
       await this.#closeStore().catch(() => undefined);
       if (mayRepair && isDamage(error)) return this.#use(act, false);
       throw error;
@@ -250,10 +252,11 @@ export class DocumentStore {
       this.#busySince = this.#parts.clock.now();
       return task();
     });
-    const idle = (): void => {
-      this.#busySince = undefined;
-    };
-    this.#last = done.then(idle, idle);
+    this.#last = whenSettled(
+      done.finally(() => {
+        this.#busySince = undefined;
+      }),
+    );
     return done;
   }
 
