@@ -3,7 +3,7 @@
 import type { Identity } from '../../src/base/identity/identity.ts';
 import { version } from '../../src/base/version.ts';
 import { FeedStore } from '../../src/crdt/feeds/feed-store.ts';
-import { entryOfRecord } from '../../src/crdt/registry/record.ts';
+import { entryOfRecord } from '../../src/crdt/registry/record-fields.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
 import { selfKey, selfValue } from '../../src/protocols/membership/entries.ts';
 import { SignatureVerifier } from '../../src/protocols/pbft/driver/verifier.ts';

@@ -5,13 +5,8 @@ import { seededRng } from '../../src/base/runtime/clock.ts';
 import { defaultFeedLimits } from '../../src/crdt/feeds/limits.ts';
 import { encodeHelloFrame } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol, encodeControlFrame } from '../../src/p2p/detector/frames.ts';
-import {
-  callProtocol,
-  decodeFrame,
-  encodeCancel,
-  encodeReply,
-  encodeRequest,
-} from '../../src/protocols/messaging/frames.ts';
+import { decodeFrame } from '../../src/protocols/messaging/frame-reader.ts';
+import { callProtocol, encodeCancel, encodeReply, encodeRequest } from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
 import { snapshotPayload } from '../crdt/feeds/feed-harness.ts';
 import { pollUntil } from '../mesh/poll.ts';

@@ -10,7 +10,8 @@ import { createLibp2p } from 'libp2p';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
-import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../src/p2p/libp2p/network.ts';
+import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
+import type { Libp2pNetworkOptions } from '../../src/p2p/libp2p/network-options.ts';
 import type { Channel, NetworkEvents } from '../../src/p2p/network.ts';
 import { pollUntil } from './poll.ts';
 

@@ -5,7 +5,7 @@
 
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { MailboxProgress } from '../../protocols/messaging/dispatcher.ts';
+import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
 
 /** How long an agent that was woken waits for the message that it was woken for, however short its `idleMs`. */
 const arrivalMs = 1_000;

@@ -9,7 +9,7 @@ import {
   text,
   wholeFrom,
 } from '../../base/checks/arguments.ts';
-import { fieldNames } from '../../crdt/registry/record.ts';
+import { fieldNames } from '../../crdt/registry/record-fields.ts';
 import { metadataProblems } from '../../protocols/registry/metadata.ts';
 import type { AgentKindOptions } from '../agents.ts';
 import type { RunFactory } from '../context.ts';

@@ -1,11 +1,10 @@
 /**
  * All feeds that one node holds: its own, which it writes, and replicas of all other nodes' feeds.
  *
- * `receive` is the trust boundary: untrusted bytes produce a verdict, never an exception. envelope.ts defines the
- * order of the checks. This module has no transport and no clock. Callers pass in the time, and membership decides
- * which authors may write (`allowed`) and which have left (`forget`).
+ * It has no transport and no clock. Callers pass in the time, and membership decides which authors may write
+ * (`allowed`) and which have left (`forget`).
  */
-import { sameBytes } from '../../base/encoding/byte-fields.ts';
+
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter, type Listener } from '../../base/runtime/emitter.ts';
@@ -13,143 +12,57 @@ import type { Sliced } from '../../base/runtime/sliced.ts';
 import type { Value } from '../../base/value.ts';
 import { type AuthorKey, AuthorKeys } from './author-keys.ts';
 import { FeedDigest } from './digest.ts';
-import { type EntryChange, type Fault, FeedDocument } from './document.ts';
-import {
-  copyEnvelope,
-  type Envelope,
-  meshTag,
-  readEnvelope,
-  signedContent,
-  storeNames,
-  verifySigned,
-} from './envelope.ts';
+import type { EntryChange } from './document.ts';
+import { meshTag, storeNames } from './envelope.ts';
 import type { FeedLog } from './feed-log.ts';
+import { FeedReceiver, type FeedStoreEvents, type Received, type ReceivePolicy } from './feed-receiver.ts';
 import { missingFeeds, type RemoteAuthor, type SyncSource, summarise } from './feed-sync.ts';
 import type { FeedChange, FeedHead, Feeds, StoreName } from './feeds.ts';
 import { defaultFeedLimits, type FeedLimits } from './limits.ts';
 import { OwnFeed } from './own-feed.ts';
-import { accusedKey, equivocationProof, isProof, type Misbehaviour, verifyProof } from './proof.ts';
-import { type Acceptance, isBefore, named, type Position, Replicas } from './replicas.ts';
+import { isBefore, named, type Position, Replicas } from './replicas.ts';
 
-/** The result of processing received bytes. */
-export type Outcome =
-  | 'applied'
-  | 'duplicate'
-  | 'stale'
-  /** The envelope has a valid signature, but an earlier envelope is missing. */
-  | 'gap'
-  /** The author is quarantined, possibly because of this envelope. */
-  | 'quarantined'
-  /** A valid proof of misbehaviour, new here. */
-  | 'proof'
-  /** Entries signed with this node's own key that this process did not write. */
-  | 'ownFeedConflict'
-  /** Over a limit, too fast, of another version, or its author is not allowed. */
-  | 'refused'
-  /** The envelope belongs to a feed that this node does not hold. */
-  | 'not held'
-  | 'invalid';
-
-export interface Received {
-  /** What the network should do: forward the bytes, drop them silently, or drop them and penalise the sender. */
-  readonly verdict: 'accept' | 'ignore' | 'reject';
-  readonly outcome: Outcome;
-  readonly author?: NodeId;
-  readonly store?: StoreName;
-  readonly epoch?: number;
-  readonly seq?: number;
-  readonly reason?: string;
-}
-
-interface Checked {
-  readonly author: AuthorKey;
-  readonly envelope: Envelope;
-  readonly about: Pick<Received, 'author' | 'store' | 'epoch' | 'seq'>;
-}
-
-export interface FeedStoreEvents {
-  change: readonly FeedChange[];
-  /** The first write after a flush. */
-  dirty: { readonly store: StoreName };
-  /** A feed has a newer head. This includes the node's own feeds. */
-  head: { readonly author: NodeId; readonly store: StoreName; readonly epoch: number; readonly seq: number };
-  /** `proof` is absent when the evidence is too long to pass on. */
-  quarantined: {
-    readonly author: NodeId;
-    readonly misbehaviour: Misbehaviour;
-    readonly proof: Uint8Array | undefined;
-    readonly reason: string;
-  };
-  /** A new author was refused, because the limit of authors is reached and `makeRoom` could not evict one. */
-  full: { readonly author: NodeId };
-  /** Another process uses this node's identity. */
-  ownFeedConflict: { readonly store: StoreName | undefined; readonly epoch: number; readonly seq: number };
-}
-
-export interface FeedStoreOptions {
+export interface FeedStoreOptions extends ReceivePolicy {
   readonly mesh: string;
   readonly identity: Identity;
   /** Higher than that of every earlier start of this identity: 1 to 2^53-1. */
   readonly epoch: number;
-  /** Returns whether an author's envelopes are accepted. Default: all authors are allowed. */
-  readonly allowed?: (author: NodeId) => boolean;
-  /** Returns whether this node holds a feed of another author. Default: it holds all. */
-  readonly holds?: ((author: NodeId, store: StoreName) => boolean) | undefined;
   readonly limits?: Partial<FeedLimits>;
-  /** Evicts a departed author to make room for a new one, and returns whether it did. Default: evicts none. */
-  readonly makeRoom?: () => boolean;
-  /** Verifies a signature. Default: Node.js verifies each one. Simulated nodes use this to share their results. */
-  readonly verify?: ((claim: SignedBytes) => boolean) | undefined;
   readonly onListenerError: (error: unknown, type: string) => void;
-}
-
-interface SignedBytes {
-  readonly signer: NodeId;
-  readonly bytes: Uint8Array;
-  readonly signature: Uint8Array;
 }
 
 export class FeedStore implements Feeds {
   readonly self: NodeId;
   readonly epoch: number;
   readonly limits: FeedLimits;
-  /** Counts by outcome. Refusals are counted by reason, as `refused: reason`. */
+  /** See `FeedReceiver.counters`. */
   readonly counters: ReadonlyMap<string, number>;
-  readonly #counters = new Map<string, number>();
-  readonly #mesh: Uint8Array;
-  readonly #keys: AuthorKeys;
-  readonly #allowed: (author: NodeId) => boolean;
-  readonly #holds: FeedStoreOptions['holds'];
-  readonly #makeRoom: () => boolean;
-  readonly #verify: FeedStoreOptions['verify'];
+  readonly #receiver: FeedReceiver;
   readonly #events: Emitter<FeedStoreEvents>;
   readonly #digest = new FeedDigest();
   readonly #replicas: Replicas;
   readonly #own: ReadonlyMap<StoreName, OwnFeed>;
   readonly #ownKey: AuthorKey;
   readonly #syncSource: SyncSource;
-  /** The feeds for which a large snapshot is being parsed. */
-  readonly #reading = new Set<string>();
 
   constructor(options: FeedStoreOptions) {
     const { identity, epoch } = options;
     this.self = identity.id;
     this.epoch = epoch;
     this.limits = { ...defaultFeedLimits, ...options.limits };
-    this.counters = this.#counters;
-    this.#mesh = meshTag(options.mesh);
-    this.#keys = new AuthorKeys(2 * this.limits.maxAuthors + 1);
-    this.#ownKey = this.#keys.get(identity.publicKey);
-    this.#allowed = options.allowed ?? (() => true);
-    this.#holds = options.holds;
-    this.#makeRoom = options.makeRoom ?? (() => false);
-    this.#verify = options.verify;
+    const mesh = meshTag(options.mesh);
+    const keys = new AuthorKeys(2 * this.limits.maxAuthors + 1);
+    this.#ownKey = keys.get(identity.publicKey);
     this.#events = new Emitter(options.onListenerError);
     this.#replicas = new Replicas(this.#digest, this.limits);
-    const shared = { mesh: this.#mesh, identity, epoch, limits: this.limits };
+    const shared = { mesh, identity, epoch, limits: this.limits };
     this.#own = new Map(storeNames.map((store) => [store, new OwnFeed({ ...shared, store })]));
     const { holds } = options;
     this.#syncSource = { replicas: this.#replicas, ownKey: this.#ownKey, ownEpoch: epoch, own: this.#own, holds };
+    const onChanges = (changes: readonly FeedChange[]): void => this.#emitChanges(changes);
+    const parts = { ...this.#syncSource, mesh, keys, limits: this.limits, events: this.#events, onChanges };
+    this.#receiver = new FeedReceiver(parts, options);
+    this.counters = this.#receiver.counters;
   }
 
   on<K extends keyof FeedStoreEvents>(type: K, listener: Listener<FeedStoreEvents[K]>): () => void {
@@ -221,158 +134,13 @@ export class FeedStore implements Feeds {
     return all;
   }
 
-  /**
-   * Processes untrusted bytes. `now` is in milliseconds on a monotonic clock. Broadcast bytes count against their
-   * author's rate limit. Pass `paced: false` for repair, which has a separate limit. Never throws.
-   * Copies `bytes` if they are part of a larger buffer. Otherwise it may keep them, so do not modify them afterwards.
-   */
-  receive(bytes: Uint8Array, now: number, { paced = true }: { readonly paced?: boolean } = {}): Received {
-    if (isProof(bytes)) return this.#counted(this.#receiveProof(bytes, now));
-    const checked = this.#check(bytes, now, paced);
-    return this.#counted('verdict' in checked ? checked : this.#accept(checked, now, paced));
+  /** See `FeedReceiver.receive`. */
+  receive(bytes: Uint8Array, now: number, options?: { readonly paced?: boolean }): Received {
+    return this.#receiver.receive(bytes, now, options);
   }
 
-  /** Works like `receive` for repair, but parses a large snapshot in slices. The caller must run it to completion. */
-  *receiveInSlices(bytes: Uint8Array, now: () => number): Sliced<Received> {
-    if (isProof(bytes) || bytes.length <= this.limits.maxDeltaBytes)
-      return this.receive(bytes, now(), { paced: false });
-    const checked = this.#check(bytes, now(), false);
-    if ('verdict' in checked) return this.#counted(checked);
-    const { author, envelope } = checked;
-    const feed = `${author.id}/${envelope.store}`;
-    // Several neighbours may send the same snapshot. Wait, so that it is parsed only once.
-    while (this.#reading.has(feed)) yield;
-    const early = this.#refusal(checked, now(), false);
-    if (early !== undefined) return this.#counted(early);
-    this.#reading.add(feed);
-    const read = yield* FeedDocument.fromSnapshotInSlices(envelope.payload, this.limits);
-    this.#reading.delete(feed);
-    return this.#counted(this.#refusal(checked, now(), false) ?? this.#accept(checked, now(), false, read));
-  }
-
-  #counted(received: Received): Received {
-    const label = received.outcome === 'refused' ? `refused: ${received.reason}` : received.outcome;
-    this.#counters.set(label, (this.#counters.get(label) ?? 0) + 1);
-    return received;
-  }
-
-  /** Runs all checks up to the signature. Returns the checked envelope of another author, or a final result. */
-  #check(bytes: Uint8Array, now: number, paced: boolean): Checked | Received {
-    if (bytes.length > this.limits.maxSnapshotBytes) return invalid('size');
-    const envelope = readEnvelope(bytes, this.#mesh);
-    if (envelope === 'version') return { verdict: 'ignore', outcome: 'refused', reason: 'version' };
-    if (typeof envelope === 'string') return invalid(envelope);
-    if (envelope.kind === 'delta' && bytes.length > this.limits.maxDeltaBytes) return invalid('size');
-    const author = this.#keys.get(envelope.authorKey);
-    const about = { author: author.id, store: envelope.store, epoch: envelope.epoch, seq: envelope.seq };
-    if (author.id === this.self) return { ...this.#receiveOwn(envelope), ...about };
-    if (!this.#allowed(author.id)) return { verdict: 'ignore', outcome: 'refused', reason: 'not allowed', ...about };
-    if (this.#holds?.(author.id, envelope.store) === false) return { verdict: 'ignore', outcome: 'not held', ...about };
-    const early = this.#refusal({ author, envelope, about }, now, paced);
-    if (early !== undefined) return early;
-    if (!this.#isSigned(envelope, author)) return { ...invalid('signature'), ...about };
-    return { author, envelope: owned(envelope), about };
-  }
-
-  #isSigned(envelope: Envelope, author: AuthorKey): boolean {
-    if (this.#verify === undefined) return verifySigned(envelope, author.key);
-    const { bytes, payloadHash, signature } = envelope;
-    return this.#verify({ signer: author.id, bytes: signedContent(bytes, payloadHash), signature });
-  }
-
-  #refusal({ author, envelope, about }: Checked, now: number, paced: boolean): Received | undefined {
-    const early = this.#replicas.beforeSignature(author.id, envelope, now, !paced);
-    if (early === 'rate') return { verdict: 'ignore', outcome: 'refused', reason: 'rate', ...about };
-    return early && { verdict: 'ignore', outcome: early, ...about };
-  }
-
-  #accept({ author, envelope, about }: Checked, now: number, paced: boolean, read?: FeedDocument | Fault): Received {
-    this.#replicas.charge(author.id, envelope.bytes.length, now, !paced);
-    let accepted = this.#replicas.accept(author, envelope, now, read);
-    if (accepted.outcome === 'full' && this.#makeRoom()) accepted = this.#replicas.accept(author, envelope, now, read);
-    return { ...this.#conclude(author, envelope, accepted, now), ...about };
-  }
-
-  #conclude(author: AuthorKey, envelope: Envelope, accepted: Acceptance, now: number): Received {
-    switch (accepted.outcome) {
-      case 'applied':
-        this.#emitChanges(accepted.changes);
-        this.#events.emit('head', {
-          author: author.id,
-          store: envelope.store,
-          epoch: envelope.epoch,
-          seq: envelope.seq,
-        });
-        return { verdict: 'accept', outcome: 'applied' };
-      case 'gap':
-        // The signature is valid, so forward the envelope. Other nodes may have the one that is missing here.
-        return { verdict: 'accept', outcome: 'gap' };
-      case 'stale':
-        return { verdict: 'ignore', outcome: 'stale' };
-      case 'refused':
-        return { verdict: 'ignore', outcome: 'refused', reason: accepted.reason };
-      case 'full':
-        this.#events.emit('full', { author: author.id });
-        return { verdict: 'ignore', outcome: 'refused', reason: 'authors' };
-      case 'equivocation': {
-        const other = readEnvelope(accepted.other.bytes, this.#mesh) as Envelope;
-        this.#quarantine(author, 'equivocation', equivocationProof(other, envelope), 'two histories', now);
-        return { verdict: 'ignore', outcome: 'quarantined', reason: 'equivocation' };
-      }
-      case 'malformed': {
-        const reason = `malformed: ${accepted.reason}`;
-        const done = this.#quarantine(author, 'malformed', accepted.proof, accepted.reason, now);
-        // An honest peer does not forward a malformed envelope of an unknown author, so penalise the sender.
-        return done === 'stranger' ? invalid(reason) : { verdict: 'ignore', outcome: 'quarantined', reason };
-      }
-    }
-  }
-
-  /** Handles an envelope with this node's key. Any peer may echo one, so only one that it did not write matters. */
-  #receiveOwn(envelope: Envelope): Received {
-    if (envelope.epoch < this.epoch) return { verdict: 'ignore', outcome: 'stale' };
-    const log = this.#ownFeed(envelope.store).log;
-    if (envelope.epoch === this.epoch && log !== undefined) {
-      const kept = log.at(envelope.seq);
-      if (kept !== undefined && sameBytes(kept.hash, envelope.hash)) return { verdict: 'ignore', outcome: 'duplicate' };
-      if (envelope.seq < log.firstSeq) return { verdict: 'ignore', outcome: 'stale' };
-    }
-    if (!verifySigned(envelope, this.#ownKey.key)) return invalid('signature');
-    this.#events.emit('ownFeedConflict', { store: envelope.store, epoch: envelope.epoch, seq: envelope.seq });
-    return { verdict: 'accept', outcome: 'ownFeedConflict' };
-  }
-
-  #receiveProof(bytes: Uint8Array, now: number): Received {
-    // A long proof costs as much as a large snapshot, so verify it only if it would change something.
-    if (bytes.length > this.limits.maxDeltaBytes) {
-      const { id } = this.#keys.get(accusedKey(bytes));
-      const moot = id === this.self ? undefined : this.#replicas.whyMoot(id, now);
-      if (moot !== undefined) return mootProof(moot, id);
-    }
-    const proof = verifyProof(bytes, this.#mesh, this.#keys, this.limits);
-    if (typeof proof === 'string') return invalid(`proof: ${proof}`);
-    const author = proof.author.id;
-    if (author === this.self) {
-      this.#events.emit('ownFeedConflict', { store: undefined, epoch: this.epoch, seq: 0 });
-      return { verdict: 'accept', outcome: 'ownFeedConflict', author };
-    }
-    if (!this.#allowed(author)) return { verdict: 'ignore', outcome: 'refused', reason: 'not allowed', author };
-    const done = this.#quarantine(proof.author, proof.misbehaviour, new Uint8Array(bytes), 'proof received', now);
-    return done === 'done' ? { verdict: 'accept', outcome: 'proof', author } : mootProof(done, author);
-  }
-
-  #quarantine(
-    author: AuthorKey,
-    misbehaviour: Misbehaviour,
-    proof: Uint8Array | undefined,
-    reason: string,
-    now: number,
-  ): 'done' | 'known' | 'stranger' {
-    const changes = this.#replicas.quarantine(author, proof, now);
-    if (typeof changes === 'string') return changes;
-    this.#emitChanges(changes);
-    this.#events.emit('quarantined', { author: author.id, misbehaviour, proof, reason });
-    return 'done';
+  receiveInSlices(bytes: Uint8Array, now: () => number): Sliced<Received> {
+    return this.#receiver.receiveInSlices(bytes, now);
   }
 
   /** Drops the feeds of a departed member, and remembers their heads so that older state cannot reappear. */
@@ -465,17 +233,3 @@ export class FeedStore implements Feeds {
 }
 
 const noEntries: ReadonlyMap<string, Value> = new Map();
-
-function invalid(reason: string): Received {
-  return { verdict: 'reject', outcome: 'invalid', reason };
-}
-
-function mootProof(why: 'known' | 'stranger', author: NodeId): Received {
-  if (why === 'known') return { verdict: 'ignore', outcome: 'duplicate', author };
-  return { verdict: 'ignore', outcome: 'refused', reason: 'proof against a stranger', author };
-}
-
-/** Copies the envelope if it is a view into a larger buffer, such as a read chunk, which it would keep alive. */
-function owned(envelope: Envelope): Envelope {
-  return envelope.bytes.byteLength === envelope.bytes.buffer.byteLength ? envelope : copyEnvelope(envelope);
-}

@@ -8,7 +8,8 @@
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
-import { type AgentRecord, isPlainObject, recordFields } from './record.ts';
+import { type AgentRecord, isPlainObject } from './record.ts';
+import { recordFields } from './record-fields.ts';
 
 /**
  * How a field is compared with the value of a criterion.

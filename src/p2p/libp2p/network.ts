@@ -1,15 +1,11 @@
 /** The real `Network`: libp2p over TCP, TLS, Yamux and gossipsub, behind Quorate's own admission. */
+
 import type { Connection, Libp2p } from '@libp2p/interface';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
-import type { Meter } from '@opentelemetry/api';
-import { QuorateError } from '../../base/errors.ts';
-import type { Identity } from '../../base/identity/identity.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { type Hello, maxNameLength, wireVersions } from '../admission/handshake.ts';
-import type { Libp2pOptions } from '../libp2p-options.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
@@ -31,41 +27,12 @@ import { Gossip } from './gossip.ts';
 import { InboundGate } from './inbound-gate.ts';
 import { modulesOf } from './modules.ts';
 import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
+import { checkMeshName, helloOf, isRelay, type Libp2pNetworkOptions } from './network-options.ts';
 import { createNode, type Node } from './node.ts';
 import { isCarrier, Relays, reachOfAddress } from './relays.ts';
 import { Sessions } from './sessions.ts';
 import { knock } from './stock-transports.ts';
 import { Streams } from './streams.ts';
-
-export interface Libp2pNetworkOptions {
-  readonly identity: Identity;
-  /** Nodes of different meshes refuse each other. 1 to 128 characters. */
-  readonly meshName: string;
-  /** The version of the quorate package, sent to peers for their error messages. */
-  readonly version: string;
-  /** The node's start counter, which strictly increases across restarts (`nextEpoch`). */
-  readonly epoch: number;
-  /** Pre-shared key of the mesh, 64 hexadecimal digits. Default: none. */
-  readonly networkKey?: string;
-  /** The only peers to admit. Default: all. */
-  readonly allow?: readonly NodeId[];
-  readonly wireVersions?: { readonly min: number; readonly max: number };
-  /** The most peers connected at a time. Default 1,024. Each uses about 0.3 MB. */
-  readonly maxConnections?: number;
-  readonly clock?: Clock;
-  /** Multiaddrs to listen on, `/ip4/127.0.0.1/tcp/0` for any free port. Empty: dials only. */
-  readonly listen: readonly string[];
-  /** Multiaddrs to announce to other nodes, for a node behind NAT. Default: the listen addresses. */
-  readonly announce?: readonly string[];
-  /** Whether members can reach others through this node. Default: when it listens. */
-  readonly relay?: boolean;
-  /** The application's modules. Default: none. */
-  readonly libp2p?: Libp2pOptions;
-  /** Receives libp2p's metrics. */
-  readonly meter?: Meter | undefined;
-  /** Receives the exceptions that listeners, handlers and validators throw. */
-  readonly onError: (error: unknown, where: string) => void;
-}
 
 export class Libp2pNetwork implements Network {
   readonly self: NodeId;
@@ -118,7 +85,7 @@ export class Libp2pNetwork implements Network {
       rng: realRng,
       self: this.self,
       sessions: this.#sessions,
-      isRelay: this.#isRelay,
+      isRelay: isRelay(options),
       ownAddresses: () => this.#node?.addresses() ?? [],
       handle: (protocol, limits, onChannel) => this.#streams.handle(protocol, limits, onChannel),
       open: (peer, protocol, settings) => this.open(peer, protocol, settings),
@@ -364,7 +331,7 @@ export class Libp2pNetwork implements Network {
     return new Sessions({
       self: this.self,
       clock: this.#clock,
-      mine: this.#hello(),
+      mine: helloOf(this.#options),
       proof: (from, to) => (networkKey === undefined ? undefined : keyProof(networkKey, from, to)),
       maxPeers: maxConnections,
       isUsed: (session) => this.#streams.isUsed(session) || this.#connections.isUsed(session),
@@ -401,26 +368,6 @@ export class Libp2pNetwork implements Network {
     });
   }
 
-  get #isRelay(): boolean {
-    const { relay = true, listen, announce = [] } = this.#options;
-    return relay && listen.length + announce.length > 0;
-  }
-
-  #hello(): Hello {
-    const { meshName, version, epoch, wireVersions: versions = wireVersions } = this.#options;
-    return {
-      wireMin: versions.min,
-      wireMax: versions.max,
-      mesh: meshName,
-      version,
-      instance: realRng.bytes(16),
-      epoch,
-      ...(this.#isRelay && { relays: true }),
-    };
-  }
-
-  // Boundaries.
-
   #reportError(error: unknown, where: string): void {
     // biome-ignore lint/plugin/no-swallowed-errors: the handler of errors itself threw, so nobody is left to tell.
     try {
@@ -429,10 +376,4 @@ export class Libp2pNetwork implements Network {
       // An exception here would crash the process from inside libp2p.
     }
   }
-}
-
-function checkMeshName(meshName: string): void {
-  if (meshName.length > 0 && meshName.length <= maxNameLength) return;
-  const text = `A mesh name must have 1 to ${maxNameLength} characters; this one has ${meshName.length}.`;
-  throw new QuorateError('INVALID_OPTIONS', text, { option: 'meshName', length: meshName.length });
 }

@@ -6,59 +6,27 @@
  * pure parts (`p2p/detector`, `view.ts`).
  */
 
-import { type QuorateError, stopped } from '../../base/errors.ts';
+import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import type { Feeds } from '../../crdt/feeds/feeds.ts';
 import type { Network } from '../../p2p/network.ts';
 import { Accuser } from './accuser.ts';
 import type { BootstrapStatus } from './bootstrap.ts';
 import { askForCheckups } from './checkup.ts';
-import { DetectorDriver, type Finding, type ProbeOptions } from './detector-driver.ts';
+import { DetectorDriver, type Finding } from './detector-driver.ts';
 import { Dialer } from './dialer.ts';
 import { Healer } from './healer.ts';
-import { Joiner, type JoinOptions } from './joiner.ts';
+import { Joiner } from './joiner.ts';
 import { Links } from './links.ts';
-import type { Accusation, Checkup, Member, MemberInfo, Membership, MembershipEvents } from './membership.ts';
+import type { Accusation, Checkup, Member, Membership } from './membership.ts';
 import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
+import type { MeshMembershipDependencies, MeshMembershipEvents, MeshMembershipOptions } from './options.ts';
 import { type Announcement, OwnMember } from './own-member.ts';
 import { MembershipView, type ViewChange } from './view.ts';
 import { ViewKeeper } from './view-keeper.ts';
 import { WatchList } from './watch-list.ts';
-
-export interface MeshMembershipEvents extends MembershipEvents {
-  /** Joining through a bootstrap address failed. If `final` (with `IDENTITY_IN_USE`), no address is tried again. */
-  joinFailed: { readonly address: string; readonly error: QuorateError; readonly final: boolean };
-  /** A connection through that bootstrap address was established for the first time, or again after it was lost. */
-  joined: { readonly address: string; readonly peer: NodeId };
-  /** This node was wrongly accused, and increased its incarnation. */
-  refuted: { readonly incarnation: number; readonly accusations: readonly Accusation[] };
-}
-
-export interface MeshMembershipDependencies {
-  readonly feeds: Feeds;
-  readonly network: Network;
-  readonly clock: Clock;
-  readonly rng: Rng;
-}
-
-export interface MeshMembershipOptions
-  extends ProbeOptions,
-    JoinOptions,
-    Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version' | 'commit' | 'formats'> {
-  /** Default 1. */
-  readonly liars?: number;
-  /** Default 30,000 ms. */
-  readonly removeAfterMs?: number;
-  /** Returns peers whose connections other parts need, so that they are kept open. */
-  readonly neededPeers?: () => Iterable<NodeId>;
-  /** Returns peers with open messaging channels. Their connections count as used, even if they are silent. */
-  readonly busyPeers?: () => Iterable<NodeId>;
-  /** Resolves when all writes to the feeds have been sent. */
-  readonly flush?: () => Promise<void>;
-}
 
 /** The interval at which connections and accusations are maintained. */
 const maintenanceMs = 5_000;
@@ -90,18 +58,8 @@ export class MeshMembership implements Membership {
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
-    const {
-      name,
-      zone,
-      roles,
-      capacity,
-      version,
-      commit,
-      formats,
-      logger,
-      liars = 1,
-      removeAfterMs = 30_000,
-    } = options;
+    const { name, zone, roles, capacity, version, commit, formats } = options;
+    const { logger, liars = 1, removeAfterMs = 30_000 } = options;
     this.self = network.self;
     this.#network = network;
     this.#clock = clock;

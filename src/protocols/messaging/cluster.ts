@@ -17,15 +17,16 @@ import { bulkProtocol, callProtocol, type Frame, type ReplyHead, sharedProtocol,
 import { InboundChannel, type InboundHost } from './inbound.ts';
 import { InboundStream } from './inbound-stream.ts';
 import { maxHeaderBytes, maxStreamChannels } from './limits.ts';
-import { LocalMessaging, type LocalMessagingOptions, type Located, type MessagingStatus } from './local.ts';
+import { LocalMessaging, type LocalMessagingOptions, type MessagingStatus } from './local.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import { rejected } from './outcome.ts';
 import type { Outgoing } from './outgoing.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerQuotas } from './peer-quotas.ts';
-import { RemoteCall, type RemoteCallHost } from './remote-call.ts';
+import { PendingCalls, RemoteCall, type RemoteCallHost } from './remote-call.ts';
 import { RemoteStream } from './remote-stream.ts';
+import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
 import { StreamChannels } from './stream-channels.ts';
 
@@ -77,6 +78,7 @@ const farewellMs = 1_000;
 export class ClusterMessaging extends LocalMessaging {
   readonly #options: ClusterMessagingOptions;
   readonly #links = new Map<NodeId, PeerLink>();
+  readonly #pending = new PendingCalls();
   readonly #memory: PeerQuotas;
   readonly #reader: FrameReader;
   readonly #strays: Allowances;
@@ -127,6 +129,10 @@ export class ClusterMessaging extends LocalMessaging {
     };
   }
 
+  override pendingCalls(agent: AgentId): number {
+    return this.#pending.count(agent);
+  }
+
   /** Yields the peers with open channels, on which a request may be on its way. A peer may appear several times. */
   *busyPeers(): Iterable<NodeId> {
     for (const { peer, isOpen } of this.#links.values()) if (isOpen) yield peer;
@@ -167,7 +173,7 @@ export class ClusterMessaging extends LocalMessaging {
     resolve: (value: never) => void,
     reject: (error: QuorateError) => void,
   ): void {
-    const counter = this.pendingCounter(outgoing.agent);
+    const counter = this.#pending.of(outgoing.agent);
     new RemoteCall(this.#callHost, this.#link(record.node), outgoing, counter, isCast, resolve, reject).send();
   }
 
@@ -180,7 +186,7 @@ export class ClusterMessaging extends LocalMessaging {
     if (this.#streams.size >= this.limits.maxOutgoingStreams || toPeer.left < 1) {
       throw rejected(outgoing.agent, 'stream-limit', { node: record.node });
     }
-    const itemTimeoutMs = this.timeoutFor(outgoing.agent, options);
+    const itemTimeoutMs = this.router.timeoutFor(outgoing.agent, options);
     const stream: RemoteStream<Item> = new RemoteStream<Item>({
       peer: record.node,
       outgoing,

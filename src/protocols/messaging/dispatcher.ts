@@ -4,25 +4,19 @@
  */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
-import { type Current, current } from '../../base/deprecated.ts';
-import { QuorateError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import type { Activity } from '../../base/reporting/telemetry.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
-import { senderOf } from './caller.ts';
+import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
 import type { AgentBox, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
-import type { AgentLimits, KindRules, MessagingLimits } from './limits.ts';
-import { Mailbox } from './mailbox.ts';
-import type { InputSchemas, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
+import type { InputSchemas, LocalHandlers, Messaging } from './messaging.ts';
 import { findMethod } from './methods.ts';
 import { handlerFailed, invalidMessage, noSuchMethod, rejected, streamedReply, unknownOutcome } from './outcome.ts';
 import type { SendOn } from './outgoing.ts';
-import type { Quota } from './peer-quotas.ts';
 import type { Receipts } from './receipts.ts';
 
 export interface DispatcherCounters {
@@ -33,21 +27,10 @@ export interface DispatcherCounters {
   refused: number;
 }
 
-export interface MailboxProgress {
-  /** Whether a message is queued or running. */
-  readonly isBusy: boolean;
-  /** Changes whenever a handler ends. */
-  readonly ended: number;
-}
-
-export interface DispatcherOptions {
-  readonly handlers: LocalHandlers;
-  readonly limits: MessagingLimits;
-  readonly clock: Clock;
+export interface DispatcherOptions extends AgentQueuesOptions {
   /** Creates the `context.mesh` of a handler. */
   readonly scoped: (invocation: Invocation) => Messaging;
   readonly sendOn: SendOn;
-  readonly rulesOfKind: (agent: AgentId) => KindRules | undefined;
   readonly receipts?: Receipts | undefined;
   /** Starts the telemetry span of a handler. */
   readonly begin: ((invocation: Invocation) => Activity) | undefined;
@@ -55,30 +38,16 @@ export interface DispatcherOptions {
   readonly onError: (error: unknown, agent: AgentId) => void;
 }
 
-/**
- * An agent counts as hanging if a handler still runs this long after its deadline, and no other handler has ended since
- * that call was abandoned. Milliseconds.
- */
-const hangingAfterMs = 1_000;
-/**
- * A hanging agent with free slots is offered to callers again after this time, in case only some calls hung. An
- * estimate, in milliseconds.
- */
-const retryAfterMs = 30_000;
-const limitNames: OptionNames<Current<AgentLimits, 'setAgentLimits'>> = { concurrency: true, mailboxSize: true };
-
 /** `resolved.then` schedules a microtask at half the cost of `queueMicrotask`. */
 const resolved = Promise.resolve();
 
 export class Dispatcher implements RunHost {
   readonly clock: Clock;
   readonly counters: DispatcherCounters = { invocations: 0, failures: 0, refused: 0 };
+  readonly queues: AgentQueues;
   readonly #handlers: LocalHandlers;
-  readonly #limits: MessagingLimits;
   readonly #options: DispatcherOptions;
   readonly #keyed: KeyedRuns;
-  readonly #boxes = new Map<AgentId, AgentBox>();
-  readonly #agentLimits = new Map<AgentId, AgentLimits>();
   /**
    * The asynchronous context of all handlers. Otherwise a handler would inherit the `AsyncLocalStorage` of whichever
    * call happened to schedule it, or to open its connection.
@@ -93,7 +62,7 @@ export class Dispatcher implements RunHost {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     this.#handlers = options.handlers;
-    this.#limits = options.limits;
+    this.queues = new AgentQueues(options);
     this.clock = options.clock;
     this.#keyed = new KeyedRuns(this, options.limits, options.receipts);
     options.handlers.onGone((agent) => this.#onGone(agent));
@@ -109,24 +78,6 @@ export class Dispatcher implements RunHost {
 
   readonly sendOn: SendOn = (...message) => this.#options.sendOn(...message);
 
-  /** Queues new messages to a local agent until it is unregistered. Resolves when none of its handlers is running. */
-  async hold(agent: AgentId): Promise<void> {
-    const box = this.#boxes.get(agent) ?? this.#newBox(agent);
-    box.mailbox.isHeld = true;
-    if (box.mailbox.running > 0) await this.rest(agent);
-  }
-
-  /** Resolves when none of the agent's handlers is running. Unless it is held, its mailbox is then empty. */
-  rest(agent: AgentId): Promise<void> {
-    const box = this.#boxes.get(agent);
-    return box?.mailbox.running ? new Promise((resolve) => box.onRest.push(resolve)) : resolved;
-  }
-
-  progressOf(agent: AgentId): MailboxProgress {
-    const box = this.#boxes.get(agent);
-    return { isBusy: box?.mailbox.idle === false, ended: box?.ended ?? 0 };
-  }
-
   /** The number of queued and running messages. */
   get active(): number {
     return this.#active;
@@ -134,33 +85,6 @@ export class Dispatcher implements RunHost {
 
   has(agent: AgentId): boolean {
     return this.#handlers.get(agent) !== undefined;
-  }
-
-  mailboxes(): MailboxStatus[] {
-    return [...this.#boxes].map(([agent, { mailbox }]) => ({
-      agent,
-      running: mailbox.running,
-      queued: mailbox.queued,
-    }));
-  }
-
-  /** Sets the limits of an agent. They take effect as soon as it is idle, and are removed when it is unregistered. */
-  setLimits(agent: AgentId, given: AgentLimits): void {
-    const limits = current('setAgentLimits', given);
-    refuseUnknown('setAgentLimits', limits, limitNames);
-    for (const [name, value] of Object.entries(limits)) {
-      if (value !== undefined && (!Number.isInteger(value) || value < 1)) {
-        throw new QuorateError('INVALID_ARGUMENT', `${name} of agent ${agent} must be a whole number of at least 1.`, {
-          agent,
-          [name]: value,
-        });
-      }
-    }
-    this.#agentLimits.set(agent, limits);
-    const box = this.#boxes.get(agent);
-    if (box === undefined) return;
-    if (box.mailbox.idle) this.#boxes.delete(agent);
-    else box.stale = true;
   }
 
   /**
@@ -187,7 +111,7 @@ export class Dispatcher implements RunHost {
     if (schemas !== undefined && !this.#check(invocation, schemas)) return;
     invocation.handler = handler;
     invocation.run = method;
-    const box = this.#boxes.get(invocation.agent) ?? this.#newBox(invocation.agent);
+    const box = this.queues.of(invocation.agent);
     if (box.admits?.(invocation.agent, invocation.claim) === false) {
       this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
       return;
@@ -258,49 +182,6 @@ export class Dispatcher implements RunHost {
     this.#ended();
   }
 
-  watch(invocation: Invocation): void {
-    invocation.endedBefore = invocation.box?.ended ?? 0;
-    invocation.arm(invocation.deadlineAt + hangingAfterMs);
-  }
-
-  stillRuns(invocation: Invocation): void {
-    const { agent, box } = invocation;
-    if (box === undefined || this.#handlers.get(agent) !== invocation.handler) return;
-    if (box.hanging === undefined) {
-      if (box.ended > invocation.endedBefore) return;
-      this.#setHanging(agent, box, invocation);
-    } else if (box.hanging !== invocation) return;
-    else if (box.mailbox.running < box.mailbox.concurrency) {
-      this.#setHanging(agent, box, undefined);
-      return;
-    }
-    invocation.arm(this.clock.now() + retryAfterMs);
-  }
-
-  /**
-   * Charges a message to its sender's memory quota. Returns false if it does not fit.
-   *
-   * Hanging handlers never free their memory. So an agent is refused more once its abandoned calls hold more of the
-   * quota than remains for other agents.
-   */
-  takeMemory(
-    share: Quota,
-    message: { readonly agent: AgentId; readonly memoryBytes: number },
-    sender: NodeId,
-  ): boolean {
-    const { left } = share;
-    if (left < this.#limits.maxInboundBytesPerPeer / 2 && this.#keptBytes(message.agent, sender) > left) return false;
-    return share.take(message.memoryBytes);
-  }
-
-  #keptBytes(agent: AgentId, sender: NodeId): number {
-    let bytes = 0;
-    for (const { answered, callerNode, memoryBytes } of this.#boxes.get(agent)?.running ?? []) {
-      if (answered && senderOf(callerNode) === sender) bytes += memoryBytes;
-    }
-    return bytes;
-  }
-
   startDraining(): void {
     this.#draining = true;
   }
@@ -314,7 +195,7 @@ export class Dispatcher implements RunHost {
   /** Fails all queued and running messages, and aborts the signals of their handlers. */
   stop(): void {
     this.#draining = true;
-    for (const [agent, box] of this.#boxes) {
+    for (const [agent, box] of this.queues.boxes) {
       for (const waiting of box.mailbox.clear()) {
         waiting.end();
         waiting.giveUp('stopped');
@@ -330,23 +211,6 @@ export class Dispatcher implements RunHost {
 
   report(error: unknown, agent: AgentId): void {
     this.#options.onError(error, agent);
-  }
-
-  #newBox(agent: AgentId): AgentBox {
-    const own = this.#agentLimits.get(agent);
-    const ofKind = this.#options.rulesOfKind(agent);
-    const limit = (name: 'concurrency' | 'mailboxSize'): number => own?.[name] ?? ofKind?.[name] ?? this.#limits[name];
-    const box: AgentBox = {
-      mailbox: new Mailbox(limit('concurrency'), limit('mailboxSize')),
-      admits: ofKind?.admits,
-      running: [],
-      stale: false,
-      ended: 0,
-      hanging: undefined,
-      onRest: [],
-    };
-    this.#boxes.set(agent, box);
-    return box;
   }
 
   #refuse(invocation: Invocation, error: QuorateError): void {
@@ -443,21 +307,14 @@ export class Dispatcher implements RunHost {
     invocation.disarm();
     invocation.activity?.end();
     invocation.end();
-    leave(box.running, invocation);
-    box.ended += 1;
-    if (box.hanging !== undefined) this.#setHanging(invocation.agent, box, undefined);
+    this.queues.onEnded(box, invocation);
     this.#ended();
     const next = box.mailbox.finish();
     if (box.mailbox.running === 0) for (const resolve of box.onRest.splice(0)) resolve();
     if (next !== undefined) this.#schedule(next);
     else if (box.mailbox.idle && ((box.stale && !box.mailbox.isHeld) || !this.has(invocation.agent))) {
-      this.#forget(invocation.agent, box);
+      this.queues.forget(invocation.agent, box);
     }
-  }
-
-  #setHanging(agent: AgentId, box: AgentBox, hanging: Invocation | undefined): void {
-    box.hanging = hanging;
-    this.#handlers.setHanging(agent, hanging !== undefined);
   }
 
   #ended(): void {
@@ -470,8 +327,8 @@ export class Dispatcher implements RunHost {
 
   #onGone(agent: AgentId): void {
     // A single batch may have unregistered the agent and registered it again.
-    if (!this.has(agent)) this.#agentLimits.delete(agent);
-    const box = this.#boxes.get(agent);
+    if (!this.has(agent)) this.queues.forgetLimits(agent);
+    const box = this.queues.boxes.get(agent);
     if (box === undefined) return;
     // A handler that still runs keeps the box alive, and the next registration of this id inherits it.
     box.hanging = undefined;
@@ -482,11 +339,7 @@ export class Dispatcher implements RunHost {
       this.#ended();
     }
     for (const running of [...box.running]) running.abort(unknownOutcome(agent, 'agent-gone'));
-    if (box.mailbox.idle) this.#forget(agent, box);
-  }
-
-  #forget(agent: AgentId, box: AgentBox): void {
-    if (this.#boxes.get(agent) === box) this.#boxes.delete(agent);
+    if (box.mailbox.idle) this.queues.forget(agent, box);
   }
 }
 
@@ -495,16 +348,6 @@ function runTraced(invocation: Invocation, activity: Activity): unknown {
   invocation.activity = activity;
   invocation.trace = activity.trace ?? invocation.trace;
   return activity.within(() => invocation.runHandler());
-}
-
-function leave(running: Invocation[], invocation: Invocation): void {
-  const { place } = invocation;
-  if (place < 0) return;
-  invocation.place = -1;
-  const last = running.pop() as Invocation;
-  if (last === invocation) return;
-  running[place] = last;
-  last.place = place;
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

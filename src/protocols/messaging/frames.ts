@@ -33,15 +33,13 @@
  */
 
 import { lower, raise } from '../../base/encoding/payload-copy.ts';
-import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { type Form, PayloadWriter } from '../../base/encoding/payload-writer.ts';
-import { QuorateError } from '../../base/errors.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
+import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { MessageHeader } from './invocation.ts';
-import { maxAgentIdBytes, maxHeaderBytes, maxKeyBytes, maxMethodBytes, maxTraceBytes } from './limits.ts';
+import { maxHeaderBytes } from './limits.ts';
 import { wireCodes } from './outcome.ts';
 
 export const callProtocol = '/quorate/call/2';
@@ -97,15 +95,13 @@ export type Frame =
   | { readonly type: 19; readonly error: QuorateError }
   | { readonly type: 20 | 21; readonly credit: number };
 
-const noBound = 0xffff_ffff;
+export const noBound = 0xffff_ffff;
 
-const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, head: 1 } as const;
+export const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, head: 1 } as const;
 
-/** A shared writer and reader are safe, because each frame is encoded or decoded synchronously. */
+/** One writer is enough, because each frame is encoded synchronously. */
 const writer = new PayloadWriter();
-const reader = new PayloadReader();
-const withExtensions = { lower, raise, anyForm: true };
-const withoutExtensions = { anyForm: true };
+export const withExtensions = { lower, raise, anyForm: true };
 
 /**
  * True while the shared writer is in use. A getter in the application's object may send another message during
@@ -296,136 +292,4 @@ export function encodeCredit(type: 20 | 21, credit: number): Uint8Array {
 /** Returns the credit that an item consumes: its bytes, plus an allowance for the object that holds it. */
 export function itemCost(frameBytes: number): number {
   return frameBytes + 64;
-}
-
-const isAnywhere = (): boolean => true;
-
-/**
- * Decodes a frame. Returns undefined for invalid bytes instead of throwing. An unknown frame type is invalid, because
- * the protocol id already identifies the version. The payload is skipped if `isHere` returns false for its agent.
- */
-export function decodeFrame(bytes: Uint8Array, isHere: (agent: AgentId) => boolean = isAnywhere): Frame | undefined {
-  try {
-    // The fields of an error are read here, so they must have no getters that throw.
-    reader.begin(
-      bytes,
-      bytes[0] === frameType.error || bytes[0] === frameType.failed ? withoutExtensions : withExtensions,
-    );
-    return readFrame(isHere);
-  } catch (error) {
-    if (error instanceof MalformedFrame) return undefined;
-    throw error;
-  }
-}
-
-function readFrame(isHere: (agent: AgentId) => boolean): Frame {
-  const type = reader.u8();
-  switch (type) {
-    case frameType.request:
-    case frameType.cast:
-      return readMessage(type, reader.u32(), readRemaining(), isHere);
-    case frameType.reply: {
-      const id = reader.u32();
-      return { type, id, head: readHead(), value: reader.value() };
-    }
-    case frameType.item: {
-      const bytes = reader.remaining + 1;
-      return { type, value: reader.value(), bytes, memoryBytes: reader.memoryBytes };
-    }
-    case frameType.error: {
-      const id = reader.u32();
-      return { type, id, head: readHead(), error: readError() };
-    }
-    case frameType.cancel:
-      return atEnd({ type, id: reader.u32() });
-    case frameType.moved:
-      return atEnd({ type, id: reader.u32(), node: reader.text(64) });
-    case frameType.draining:
-    case frameType.end:
-      return atEnd({ type });
-    case frameType.open: {
-      const remaining = reader.u32();
-      const remainingMs = remaining === noBound ? Number.POSITIVE_INFINITY : remaining;
-      const { id: credit, ...request } = readMessage(type, reader.u32(), remainingMs, isHere);
-      return { ...request, credit };
-    }
-    case frameType.failed:
-      return { type, error: readError() };
-    case frameType.credit:
-    case frameType.accepted:
-      return atEnd({ type, credit: reader.u32() });
-    default:
-      throw new MalformedFrame('An unknown type of frame.');
-  }
-}
-
-function atEnd(frame: Frame): Frame {
-  if (reader.remaining > 0) throw new MalformedFrame('There are bytes after the frame.');
-  return frame;
-}
-
-function readHead(): ReplyHead | undefined {
-  const flags = reader.u8();
-  if (flags > flag.head) throw new MalformedFrame('Unknown flags.');
-  return flags === 0 ? undefined : { epoch: reader.u64(), seq: reader.u64() };
-}
-
-/** Reads the fields that request, cast and open frames share. One literal, because a spread is slow for each call. */
-function readMessage<Type>(
-  type: Type,
-  id: number,
-  remainingMs: number,
-  isHere: (agent: AgentId) => boolean,
-): RequestFrame & { readonly type: Type; readonly id: number } {
-  const flags = reader.u8();
-  if (flags > 63) throw new MalformedFrame('Unknown flags.');
-  const agent = readAgent();
-  return {
-    type,
-    id,
-    remainingMs,
-    agent,
-    method: flags & flag.method ? reader.text(maxMethodBytes) : '',
-    idempotencyKey: flags & flag.key ? reader.text(maxKeyBytes) : undefined,
-    callerAgent: flags & flag.from ? reader.text(maxAgentIdBytes) : undefined,
-    trace: flags & flag.trace ? readTrace() : undefined,
-    isForwarded: flags & flag.forwarded ? true : undefined,
-    claim: flags & flag.claim ? reader.u64() : undefined,
-    message: isHere(agent) ? reader.value() : undefined,
-    memoryBytes: reader.memoryBytes,
-  };
-}
-
-/** Reads the remaining time of a call. It must be finite, or the resources of the call might never be freed. */
-function readRemaining(): number {
-  const remaining = reader.u32();
-  if (remaining > 0x7fff_ffff) throw new MalformedFrame('A deadline is longer than 24 days.');
-  return remaining;
-}
-
-function readAgent(): AgentId {
-  const agent = reader.text(maxAgentIdBytes);
-  if (agent === '') throw new MalformedFrame('An empty agent id.');
-  return agent;
-}
-
-function readTrace(): TraceContext {
-  const traceparent = reader.text(maxTraceBytes);
-  const tracestate = reader.text(maxTraceBytes);
-  return tracestate === '' ? { traceparent } : { traceparent, tracestate };
-}
-
-/** Decodes an error. Its stack trace is local, not the sender's. */
-function readError(): QuorateError {
-  const code = wireCodes[reader.u8()];
-  const body = reader.value();
-  if (code === undefined || typeof body !== 'object' || body === null) throw new MalformedFrame('Not an error.');
-  const { message, data, cause } = body as { readonly [key: string]: Value };
-  if (typeof message !== 'string' || message.length > 4_096) throw new MalformedFrame('An error without a message.');
-  const details = isPlainObject(data) ? data : {};
-  return new QuorateError(code, message, details, { cause: cause && reviveThrown(thrownIn(cause)) });
-}
-
-function isPlainObject(value: Value): value is { readonly [key: string]: Value } {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }

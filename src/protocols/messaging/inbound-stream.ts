@@ -163,7 +163,7 @@ export class InboundStream {
       return;
     }
     this.#place = place;
-    if (!dispatcher.takeMemory(this.#memory, frame, this.channel.peer)) {
+    if (!dispatcher.queues.takeMemory(this.#memory, frame, this.channel.peer)) {
       this.fail(rejected(frame.agent, 'overloaded', { node: this.#host.self }));
       return;
     }

@@ -164,7 +164,7 @@ export class InboundChannel {
     }
     const { calls, memory } = this.#quota;
     const isTaken = calls.take(1);
-    if (!isTaken || !dispatcher.takeMemory(memory, frame, this.channel.peer)) {
+    if (!isTaken || !dispatcher.queues.takeMemory(memory, frame, this.channel.peer)) {
       if (isTaken) calls.free(1);
       this.#refuse(frame, 'overloaded');
       return;

@@ -38,12 +38,14 @@ export interface TimedHeader extends MessageHeader {
 /** The methods of the dispatcher that an invocation needs. */
 export interface InvocationHost {
   readonly clock: Clock;
+  readonly queues: {
+    /** Starts watching a handler that is still running although its call was abandoned. */
+    watch(invocation: Invocation): void;
+    /** Called if a watched handler is still running some time after its deadline. */
+    stillRuns(invocation: Invocation): void;
+  };
   scoped(invocation: Invocation): Messaging;
   withdraw(invocation: Invocation): void;
-  /** Starts watching a handler that is still running although its call was abandoned. */
-  watch(invocation: Invocation): void;
-  /** Called if a watched handler is still running some time after its deadline. */
-  stillRuns(invocation: Invocation): void;
   /** Reports an error that has no caller to receive it. */
   report(error: unknown, agent: AgentId): void;
 }
@@ -181,7 +183,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     if (started) this.abort(error);
     this.fail(error);
     this.joined?.leave(this, error);
-    if (this.phase === 'running') this.dispatcher.watch(this);
+    if (this.phase === 'running') this.dispatcher.queues.watch(this);
   }
 
   #outcomeOf(reason: UnknownReason & ('deadline' | 'cancelled' | 'connection-lost' | 'stopped'), started: boolean) {
@@ -204,7 +206,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     const { clock } = this.dispatcher;
     this.#timer = clock.after(at - clock.now(), () => {
       this.#timer = undefined;
-      if (this.answered) this.dispatcher.stillRuns(this);
+      if (this.answered) this.dispatcher.queues.stillRuns(this);
       else this.giveUp('deadline');
     });
   }

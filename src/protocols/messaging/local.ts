@@ -1,6 +1,6 @@
 /**
- * Messaging within one process: agent selection, deadlines, retries and running handlers. `ClusterMessaging` adds
- * delivery to agents on other nodes.
+ * Messaging within one process. It checks and copies a message, sets its deadline, and gives it to the `Router`.
+ * `ClusterMessaging` adds delivery to agents on other nodes.
  *
  * A message is copied before the method that takes it returns. It may be sent much later, or more than once, and the
  * caller is free to change its object meanwhile. The same holds for options and criteria.
@@ -9,7 +9,7 @@
 import { ignoring } from '../../base/catching.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { QuorateError } from '../../base/errors.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
@@ -18,40 +18,22 @@ import { neverUnhandled } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import type { ResolveOptions } from '../../crdt/registry/queries.ts';
-import { Attempts } from './attempts.ts';
-import { RetryBudget } from './budget.ts';
+import type { MailboxProgress } from './agent-queues.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallPolicy } from './call-policy.ts';
 import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
-import { Dispatcher, type MailboxProgress } from './dispatcher.ts';
+import { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
-import { KeptAgents, type ReplicaCriteria } from './kept-agents.ts';
+import type { KeptAgents } from './kept-agents.ts';
 import { type AgentLimits, defaultMessagingLimits, type MessagingLimits } from './limits.ts';
-import { type Letter, Lines } from './lines.ts';
-import { castHere, LocalCall } from './local-calls.ts';
-import { LocalStream } from './local-stream.ts';
+import type { Lines } from './lines.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
-import { isUndelivered, notDelivered, rejected } from './outcome.ts';
-import { checkAgentId, checkMessageOptions, copyOptions, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { rejected } from './outcome.ts';
+import { checkMessageOptions, copyOptions, Outgoing } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef } from './ref.ts';
+import { type AgentLocator, type Located, Router } from './router.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
-
-/** The location of an agent. Every agent record satisfies this interface. */
-export interface Located {
-  readonly id: AgentId;
-  readonly node: NodeId;
-  /** The agent's default timeout, in milliseconds. */
-  readonly timeoutMs?: number | undefined;
-  readonly kind?: string | undefined;
-}
-
-/** The part of a registry that messaging needs. It is independent of the custom metadata type. */
-export interface AgentLocator extends AgentFinder {
-  lookup(id: AgentId): Located | undefined;
-  resolve(target: AgentId | Criteria, options?: ResolveOptions): Located | undefined;
-}
 
 export interface LocalMessagingOptions {
   readonly self: NodeId;
@@ -85,64 +67,56 @@ export interface MessagingStatus {
   readonly draining: boolean;
 }
 
-/** Counts the calls in flight to one agent. */
-export interface PendingCounter {
-  count: number;
-}
-
 export class LocalMessaging implements Messaging {
   readonly self: NodeId;
   readonly limits: MessagingLimits;
   protected readonly dispatcher: Dispatcher;
   protected readonly registry: AgentLocator;
   protected readonly clock: Clock;
-  protected readonly rng: Rng;
   protected readonly onError: (error: unknown, where: string) => void;
-  protected stopped = false;
+  protected readonly router: Router;
   /** See `LocalMessagingOptions.seek`. While it is set, every message has extra overhead. */
   seek: LocalMessagingOptions['seek'];
   readonly #telemetry: Telemetry | undefined;
   readonly #finder: AgentFinder;
-  readonly #budget: RetryBudget;
-  readonly #attempts: Attempts;
-  readonly #pending = new Map<AgentId, PendingCounter>();
-  #retries = 0;
-  /** Handles messages to agents that the mesh keeps running. */
   readonly kept: KeptAgents;
-  /** Handles messages to agents that may be asleep. */
   readonly lines: Lines;
 
   constructor(options: LocalMessagingOptions) {
     this.self = options.self;
     this.registry = options.registry;
     this.clock = options.clock;
-    this.rng = options.rng;
     this.limits = { ...defaultMessagingLimits, ...options.limits };
     this.onError = options.onError;
     const { telemetry } = options;
     this.#telemetry = telemetry;
     this.seek = options.seek;
     this.#finder = options.seek === undefined ? options.registry : ofZoneOnly(options.registry);
-    this.#budget = new RetryBudget(this.limits.retryRatio, this.limits.retryBurst);
-    this.#attempts = this.#makeAttempts();
-    const waiting = {
-      clock: options.clock,
-      timeoutFor: (agent: AgentId) => this.timeoutFor(agent, undefined),
-      checkOpen: (outgoing: Outgoing) => this.#checkOpen(outgoing),
-    };
-    this.kept = new KeptAgents({ ...waiting, isRegistered: (agent) => this.registry.lookup(agent) !== undefined });
-    this.lines = new Lines({ ...waiting, self: this.self, deliver: (node, letter) => this.#deliver(node, letter) });
     this.dispatcher = new Dispatcher({
       handlers: options.handlers,
       limits: this.limits,
       clock: options.clock,
       scoped: (invocation) => this.#scoped(invocation),
-      sendOn: (...message) => this.#sendOn(...message),
+      sendOn: (...message) => this.router.sendOn(...message),
       rulesOfKind: (agent) => this.kept.keeper?.rulesOf(agent),
       receipts: options.receipts,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),
     });
+    this.router = new Router({
+      ...options,
+      limits: this.limits,
+      dispatcher: this.dispatcher,
+      callRemote: (record, outgoing, isCast, resolve, reject) =>
+        this.callRemote(record, outgoing, isCast, resolve, reject),
+      streamRemote: (...stream) => this.streamRemote(...stream),
+    });
+    this.kept = this.router.kept;
+    this.lines = this.router.lines;
+  }
+
+  protected get stopped(): boolean {
+    return this.router.stopped;
   }
 
   call<Reply = Value>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply> {
@@ -173,26 +147,14 @@ export class LocalMessaging implements Messaging {
     return createRef<Api>(this, target);
   }
 
-  /**
-   * Calls an agent at a node that it may have left. The call follows the agent only after that node has rejected it.
-   */
+  /** See `Router.callAt`. */
   callAt(node: NodeId, agent: AgentId, message: unknown, options: CallOptions): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      const now = this.clock.now();
-      const deadlineAt = now + this.timeoutFor(agent, options);
-      const outgoing = new Outgoing(this.self, agent, message, now, deadlineAt, options, undefined);
-      this.#checkOpen(outgoing);
-      const again = (error: QuorateError): void => {
-        if (!(isUndelivered(error) && this.#sendOn(outgoing, false, resolve, reject))) reject(error);
-      };
-      if (node === this.self) this.dispatcher.submit(new LocalCall(this.dispatcher, outgoing, resolve, again), false);
-      else this.callRemote({ id: agent, node }, outgoing, false, resolve, reject);
-    });
+    return this.router.callAt(node, agent, message, options);
   }
 
   /** Sets the concurrency and mailbox size of a local agent. Throws `INVALID_ARGUMENT`. */
   setAgentLimits(agent: AgentId, limits: AgentLimits): void {
-    this.dispatcher.setLimits(agent, limits);
+    this.dispatcher.queues.setLimits(agent, limits);
   }
 
   /**
@@ -200,20 +162,20 @@ export class LocalMessaging implements Messaging {
    * agents. Undefined removes it.
    */
   setPolicy(policy: CallPolicy | undefined): void {
-    this.#attempts.policy = policy;
+    this.router.attempts.policy = policy;
   }
 
   /** Returns the number of calls in flight from this node to that remote agent. */
-  pendingCalls(agent: AgentId): number {
-    return this.#pending.get(agent)?.count ?? 0;
+  pendingCalls(_agent: AgentId): number {
+    return 0;
   }
 
   status(): MessagingStatus {
     const { invocations, failures, refused } = this.dispatcher.counters;
     return {
-      mailboxes: this.dispatcher.mailboxes(),
+      mailboxes: this.dispatcher.queues.mailboxes(),
       active: this.dispatcher.active,
-      retries: this.#retries,
+      retries: this.router.retries,
       invocations,
       handlerFailures: failures,
       refused,
@@ -235,7 +197,7 @@ export class LocalMessaging implements Messaging {
   /** Stops immediately: aborts running handlers and fails pending calls. Idempotent. */
   stop(): void {
     if (this.stopped) return;
-    this.stopped = true;
+    this.router.stopped = true;
     this.dispatcher.stop();
     this.lines.stop();
   }
@@ -245,54 +207,21 @@ export class LocalMessaging implements Messaging {
    * none of its handlers is running.
    */
   hold(agent: AgentId): Promise<void> {
-    return this.dispatcher.hold(agent);
+    return this.dispatcher.queues.hold(agent);
   }
 
-  /** See `Dispatcher.rest`. */
+  /** See `AgentQueues.rest`. */
   rest(agent: AgentId): Promise<void> {
-    return this.dispatcher.rest(agent);
+    return this.dispatcher.queues.rest(agent);
   }
 
   progressOf(agent: AgentId): MailboxProgress {
-    return this.dispatcher.progressOf(agent);
+    return this.dispatcher.queues.progressOf(agent);
   }
 
-  /** Wakes the agent if it is asleep. Rejects as a call to it would. */
-  async wake(agent: AgentId, options: CastOptions): Promise<void> {
-    await this.lines.waker?.learn?.(agent);
-    if (!this.lines.takes(agent)) return;
-    const now = this.clock.now();
-    const deadlineAt = now + this.timeoutFor(agent, options);
-    await this.lines.awake(new Outgoing(this.self, agent, undefined, now, deadlineAt, options, undefined));
-  }
-
-  #deliver(node: NodeId, { outgoing, sort, resolve, reject }: Letter): void {
-    if (node !== this.self) this.callRemote({ id: outgoing.agent, node }, outgoing, sort === 'cast', resolve, reject);
-    else if (sort === 'call') this.dispatcher.submit(new LocalCall(this.dispatcher, outgoing, resolve, reject), false);
-    else resolve(castHere(this.dispatcher, outgoing) as never);
-  }
-
-  #sendOn(...[outgoing, isCast, resolve, reject]: Parameters<SendOn>): boolean {
-    if (this.stopped) return false;
-    if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, sort: isCast ? 'cast' : 'call', resolve, reject });
-      return true;
-    }
-    const cast = (): Promise<void> => this.#sendCast(outgoing);
-    const castAgain = (error: unknown): void =>
-      void this.kept.castAgain(outgoing, error, cast).then(resolve as () => void, reject);
-    const record = this.registry.lookup(outgoing.agent);
-    if (record !== undefined && record.node !== this.self) {
-      this.callRemote(record, outgoing, isCast, resolve, isCast ? castAgain : reject);
-      return true;
-    }
-    const absence = this.kept.absence(outgoing);
-    if (absence === undefined) {
-      if (!isCast || record !== undefined || this.kept.keeper === undefined) return false;
-      castAgain(rejected(outgoing.agent, 'agent-gone')); // It may have finished on its next node already.
-    } else if (isCast) absence.then(cast).then(resolve as () => void, castAgain);
-    else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
-    return true;
+  /** See `Router.wake`. */
+  wake(agent: AgentId, options: CastOptions): Promise<void> {
+    return this.router.wake(agent, options);
   }
 
   /** Returns a `Messaging` whose calls inherit the invocation's remaining deadline, trace context and agent id. */
@@ -310,10 +239,6 @@ export class LocalMessaging implements Messaging {
 
   readonly #kindOf = (agent: AgentId): string | undefined =>
     this.stopped ? undefined : this.registry.lookup(agent)?.kind;
-
-  #replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
-    return this.stopped ? undefined : this.kept.replicas(target);
-  }
 
   #callFrom<Reply>(
     scope: Invocation | undefined,
@@ -333,8 +258,8 @@ export class LocalMessaging implements Messaging {
     givenOptions: CallOptions | undefined,
     soughtAt?: number,
   ): Promise<Reply> {
-    const isOneAgent = typeof givenTarget === 'string' && this.#replicas(givenTarget) === undefined;
-    const isDirect = this.#attempts.policy === undefined && isOneAgent && isPlain(givenOptions);
+    const isOneAgent = typeof givenTarget === 'string' && this.router.replicas(givenTarget) === undefined;
+    const isDirect = this.router.attempts.policy === undefined && isOneAgent && isPlain(givenOptions);
     let message = given;
     let target = givenTarget;
     let options = givenOptions;
@@ -353,15 +278,17 @@ export class LocalMessaging implements Messaging {
     if (this.seek !== undefined && soughtAt === undefined) {
       return this.#sought(target, options, (at) => this.#callNow(scope, target, message, options, at));
     }
-    this.#budget.onCall();
+    this.router.budget.onCall();
     const beganAt = soughtAt ?? this.clock.now();
     const latest = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (isDirect) {
-      const deadlineAt = Math.min(latest, beganAt + this.timeoutFor(givenTarget, options));
-      return this.#attempt<Reply>(new Outgoing(this.self, givenTarget, message, beganAt, deadlineAt, options, scope));
+      const deadlineAt = Math.min(latest, beganAt + this.router.timeoutFor(givenTarget, options));
+      return this.router.attempt<Reply>(
+        new Outgoing(this.self, givenTarget, message, beganAt, deadlineAt, options, scope),
+      );
     }
-    const deadlineFor = (agent: AgentId): number => Math.min(latest, beganAt + this.timeoutFor(agent, options));
-    return this.#attempts.call<Reply>({ scope, target, message, options, beganAt, deadlineFor });
+    const deadlineFor = (agent: AgentId): number => Math.min(latest, beganAt + this.router.timeoutFor(agent, options));
+    return this.router.attempts.call<Reply>({ scope, target, message, options, beganAt, deadlineFor });
   }
 
   readonly #castFrom = neverUnhandled(
@@ -394,18 +321,8 @@ export class LocalMessaging implements Messaging {
     // A cast outlives the call in which it is made, so it does not inherit that call's deadline.
     const beganAt = soughtAt ?? this.clock.now();
     const deadlineFor = (agent: AgentId): number =>
-      beganAt + (options?.timeoutMs ?? Math.max(this.limits.castTimeoutMs, this.timeoutFor(agent, options)));
-    await this.#attempts.cast({ scope, target, message, options, beganAt, deadlineFor });
-  }
-
-  async #sendCast(outgoing: Outgoing): Promise<void> {
-    if (this.lines.takes(outgoing.agent))
-      return new Promise((resolve, reject) => this.lines.send({ outgoing, sort: 'cast', resolve, reject }));
-    if (this.dispatcher.has(outgoing.agent)) return castHere(this.dispatcher, outgoing);
-    const absence = this.kept.absence(outgoing);
-    if (absence !== undefined) return absence.then(() => this.#sendCast(outgoing));
-    const record = this.#locate(outgoing.agent);
-    await new Promise<void>((resolve, reject) => this.callRemote(record, outgoing, true, resolve, reject));
+      beganAt + (options?.timeoutMs ?? Math.max(this.limits.castTimeoutMs, this.router.timeoutFor(agent, options)));
+    await this.router.attempts.cast({ scope, target, message, options, beganAt, deadlineFor });
   }
 
   #streamFrom<Item>(
@@ -420,10 +337,10 @@ export class LocalMessaging implements Messaging {
     const message = copyPayload(given);
     const telemetry = this.#telemetry;
     const open = () => {
-      if (telemetry === undefined) return this.#openStream<Item>(scope, target, message, options ?? {});
+      if (telemetry === undefined) return this.router.openStream<Item>(scope, target, message, options ?? {});
       const work = clientSpan(target, options, scope, this.#kindOf);
       return tracedStream(telemetry, work, (trace) =>
-        this.#openStream<Item>(scope, target, message, withTrace(options, trace) ?? {}),
+        this.router.openStream<Item>(scope, target, message, withTrace(options, trace) ?? {}),
       );
     };
     if (this.seek === undefined) return { [Symbol.asyncIterator]: open };
@@ -442,7 +359,7 @@ export class LocalMessaging implements Messaging {
   ): Promise<Result> {
     const beganAt = this.clock.now();
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
-    const sought = isOfMesh && !this.stopped ? this.#seek(this.#replicas(target) ?? target) : undefined;
+    const sought = isOfMesh && !this.stopped ? this.#seek(this.router.replicas(target) ?? target) : undefined;
     if (sought === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
     await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
@@ -459,7 +376,6 @@ export class LocalMessaging implements Messaging {
 
   // Hooks for remote agents. `ClusterMessaging` overrides them.
 
-  /** Sends a call or cast and settles its promise. */
   protected callRemote(
     _record: Located,
     { agent }: Outgoing,
@@ -472,133 +388,6 @@ export class LocalMessaging implements Messaging {
 
   protected streamRemote<Item>(_record: Located, { agent }: Outgoing, _options: StreamOptions): AsyncIterator<Item> {
     throw rejected(agent, 'no-such-agent');
-  }
-
-  /** Returns the timeout in milliseconds: the caller's, or else the agent's, or else the default. */
-  protected timeoutFor(agent: AgentId, options: CastOptions | undefined): number {
-    if (options?.timeoutMs !== undefined) return options.timeoutMs;
-    const record = this.stopped ? undefined : this.registry.lookup(agent);
-    const stated = record === undefined ? this.lines.waker?.timeoutOf(agent) : record.timeoutMs;
-    return stated ?? this.limits.defaultTimeoutMs;
-  }
-
-  protected pendingCounter(agent: AgentId): PendingCounter {
-    let counter = this.#pending.get(agent);
-    if (counter === undefined) {
-      if (this.#pending.size >= 16_384) this.#forgetIdleCounters();
-      counter = { count: 0 };
-      this.#pending.set(agent, counter);
-    }
-    return counter;
-  }
-
-  #forgetIdleCounters(): void {
-    for (const [agent, counter] of this.#pending) if (counter.count === 0) this.#pending.delete(agent);
-  }
-
-  /** Throws if the mesh has stopped or the message was cancelled. */
-  #checkOpen(outgoing: Outgoing): void {
-    const { agent } = outgoing;
-    if (this.stopped) {
-      const message = `The mesh was stopped, so the message to agent ${agent} was not sent.`;
-      throw new QuorateError('STOPPED', message, { agent });
-    }
-    if (isCancelled(outgoing)) throw notDelivered(agent, 'cancelled');
-  }
-
-  #locate(agent: AgentId): Located {
-    checkAgentId(agent);
-    const record = this.registry.lookup(agent);
-    if (record === undefined || record.node === this.self) throw rejected(agent, 'no-such-agent');
-    return record;
-  }
-
-  #choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId {
-    const exclude = [...(options?.resolve?.exclude ?? []), ...failed];
-    const record = this.registry.resolve(criteria, { ...options?.resolve, exclude });
-    const chosen = record?.id ?? this.kept.keeper?.awaited(criteria, exclude);
-    if (chosen !== undefined) return chosen;
-    throw new QuorateError(
-      'NO_MATCH',
-      'No callable agent matches these criteria. See registry.query for what is registered, or wait with registry.watch.',
-      { criteria, excluded: exclude },
-    );
-  }
-
-  #attempt<Reply>(outgoing: Outgoing): Promise<Reply> {
-    return new Promise<Reply>((resolve, reject) => {
-      // A throw in here rejects the promise, so the hot path needs no try/catch.
-      this.#checkOpen(outgoing);
-      this.#sendCall(outgoing, resolve as (value: never) => void, reject);
-    });
-  }
-
-  #sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void {
-    if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, sort: 'call', resolve, reject });
-      return;
-    }
-    if (this.dispatcher.has(outgoing.agent)) {
-      this.dispatcher.submit(new LocalCall(this.dispatcher, outgoing, resolve, reject), false);
-      return;
-    }
-    const again = (): void => this.#sendCall(outgoing, resolve, reject);
-    const absence = this.kept.absence(outgoing);
-    if (absence !== undefined) absence.then(again).catch(reject);
-    else {
-      const onError = this.kept.orAgain(outgoing, again, reject);
-      this.callRemote(this.#locate(outgoing.agent), outgoing, false, resolve, onError);
-    }
-  }
-
-  #openStream<Item>(
-    scope: Invocation | undefined,
-    target: AgentId | Criteria,
-    message: unknown,
-    options: StreamOptions,
-  ): AsyncIterator<Item> {
-    const beganAt = this.clock.now();
-    const deadlineAt = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
-    if (this.#attempts.policy === undefined && options.onAnswered === undefined) {
-      const agent = typeof target === 'string' ? target : this.#choose(target, options, []);
-      if (this.registry.lookup(agent) !== undefined && !this.lines.takes(agent)) {
-        const outgoing = new Outgoing(this.self, agent, message, beganAt, deadlineAt, options, scope);
-        this.#checkOpen(outgoing);
-        return this.#sendStream<Item>(outgoing, options);
-      }
-    }
-    const request = { scope, target, message, options, beganAt, deadlineFor: () => deadlineAt };
-    return this.#attempts.stream<Item>(request, options);
-  }
-
-  #sendStream<Item>(outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item> {
-    const { agent } = outgoing;
-    if (!this.dispatcher.has(agent)) return this.streamRemote<Item>(this.#locate(agent), outgoing, options);
-    return new LocalStream<Item>(this.dispatcher, outgoing, options, this.timeoutFor(agent, options));
-  }
-
-  #makeAttempts(): Attempts {
-    return new Attempts({
-      self: this.self,
-      clock: this.clock,
-      rng: this.rng,
-      budget: this.#budget,
-      checkOpen: (outgoing) => this.#checkOpen(outgoing),
-      replicas: (target) => this.#replicas(target),
-      choose: (criteria, options, failed) => this.#choose(criteria, options, failed),
-      sendCall: (outgoing, resolve, reject) => this.#sendCall(outgoing, resolve, reject),
-      sendCast: (outgoing) => this.#sendCast(outgoing),
-      whenPresent: async (outgoing, open) => {
-        if (this.lines.takes(outgoing.agent)) return this.lines.whileAwake(outgoing, open);
-        await this.kept.absence(outgoing);
-        return open();
-      },
-      openStream: (outgoing, options) => this.#sendStream(outgoing, options),
-      onRetry: () => {
-        this.#retries += 1;
-      },
-      onError: this.onError,
-    });
   }
 }
 

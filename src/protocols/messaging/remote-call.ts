@@ -3,16 +3,39 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import type { Value } from '../../base/value.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
-import type { PendingCounter } from './local.ts';
 import { noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 import type { LinkedCall, PeerLink } from './peer-link.ts';
 
 /** The services of `ClusterMessaging` that a call needs. */
+interface PendingCounter {
+  count: number;
+}
+
+/** Counts the calls in flight to each remote agent. */
+export class PendingCalls {
+  readonly #counters = new Map<AgentId, PendingCounter>();
+
+  count(agent: AgentId): number {
+    return this.#counters.get(agent)?.count ?? 0;
+  }
+
+  of(agent: AgentId): PendingCounter {
+    const known = this.#counters.get(agent);
+    if (known !== undefined) return known;
+    if (this.#counters.size >= 16_384) {
+      for (const [idle, { count }] of this.#counters) if (count === 0) this.#counters.delete(idle);
+    }
+    const counter = { count: 0 };
+    this.#counters.set(agent, counter);
+    return counter;
+  }
+}
+
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;

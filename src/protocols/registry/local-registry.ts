@@ -11,18 +11,9 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import {
-  compileCriteria,
-  compilePath,
-  fieldProblem,
-  invalidCriteria,
-  type Path,
-  sortRecords,
-  type Test,
-} from '../../crdt/registry/criteria.ts';
+import { compileCriteria, invalidCriteria, type Test } from '../../crdt/registry/criteria.ts';
 import type { QueryOptions, ResolveOptions, ResolveStrategy } from '../../crdt/registry/queries.ts';
-import type { AgentMetadata } from '../../crdt/registry/record.ts';
-import { type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry/record.ts';
+import { type AgentMetadata, type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry/record.ts';
 import { RegistryView, type ViewChange } from '../../crdt/registry/view.ts';
 import type { AgentHandler, LocalHandlers } from '../messaging/messaging.ts';
 import { type OnError, runBatch } from './batch.ts';
@@ -37,6 +28,7 @@ import type {
   Registry,
   RegistryEvent,
 } from './registry.ts';
+import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
 import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
 import { WatchCursor } from './watch.ts';
@@ -273,15 +265,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   query(criteria?: Criteria, options?: QueryOptions): AgentRecord<Custom>[] {
     this.#assertRunning();
     refuseUnknown('query', options, queryNames);
-    const tests = this.#tests(criteria, options?.scope);
-    if (options === undefined) return this.view.select(tests) as AgentRecord<unknown>[] as AgentRecord<Custom>[];
-    const limit = checkLimit(options.limit);
-    const order = checkOrder(options.orderBy);
-    const records = this.view.select(tests, order === undefined ? limit : undefined);
-    if (order !== undefined) {
-      sortRecords(records, order.path, order.direction);
-      if (records.length > limit) records.length = limit;
-    }
+    const records = select(this.view, this.#tests(criteria, options?.scope), options);
     return records as AgentRecord<unknown>[] as AgentRecord<Custom>[];
   }
 
@@ -432,22 +416,4 @@ function notRegistered(id: AgentId): QuorateError {
     `This registration of '${id}' has ended: it was unregistered, or its id was lost. Register the agent again.`,
     { id },
   );
-}
-
-function checkLimit(limit: number | undefined): number {
-  if (limit === undefined) return Number.POSITIVE_INFINITY;
-  if (Number.isInteger(limit) && limit >= 0) return limit;
-  throw invalidCriteria(['limit must be a whole number, not negative']);
-}
-
-function checkOrder(
-  orderBy: QueryOptions['orderBy'],
-): { readonly path: Path; readonly direction: 'asc' | 'desc' } | undefined {
-  if (orderBy === undefined) return undefined;
-  const [given, direction] = Array.isArray(orderBy) ? (orderBy as readonly unknown[]) : [orderBy, 'asc'];
-  const path = typeof given === 'string' ? compilePath(given) : undefined;
-  const problem = path && fieldProblem(path);
-  if (problem !== undefined) throw invalidCriteria([`orderBy: ${given} ${problem}`]);
-  if (path !== undefined && (direction === 'asc' || direction === 'desc')) return { path, direction };
-  throw invalidCriteria(["orderBy must be a path, or a list [path, 'asc' or 'desc']"]);
 }

@@ -5,16 +5,13 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { pathOf } from '../../base/checks/schema-issues.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { messageOf, type QuorateError } from '../../base/errors.ts';
+import { agentIdProblem, isPlainObject, type Problems, type RecordFields } from '../../crdt/registry/record.ts';
 import {
-  agentIdProblem,
   completeFields,
-  isPlainObject,
   fieldNames as metadataFields,
-  type Problems,
-  type RecordFields,
   readFields,
   unknownFields,
-} from '../../crdt/registry/record.ts';
+} from '../../crdt/registry/record-fields.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { methodNames } from '../messaging/methods.ts';
 import { splitMetadata } from './method-metadata.ts';

@@ -1,6 +1,7 @@
 /** Processes a peer's envelopes in order, and yields to the event loop between batches. */
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { FeedStore, Received } from '../../crdt/feeds/feed-store.ts';
+import type { Received } from '../../crdt/feeds/feed-receiver.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 
 /** The work per turn of the event loop: 32 envelopes take about 5 ms, and 256 KiB at most 15 ms. */
 const envelopesPerTurn = 32;

@@ -18,7 +18,7 @@
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
-import type { Received } from '../../crdt/feeds/feed-store.ts';
+import type { Received } from '../../crdt/feeds/feed-receiver.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
 import { isBefore, type Position } from '../../crdt/feeds/replicas.ts';
 import { Allowances } from '../../p2p/limits/allowance.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { copyFields } from '../../../src/base/encoding/numbered-fields.ts';
-import { readFields } from '../../../src/crdt/registry/record.ts';
+import { readFields } from '../../../src/crdt/registry/record-fields.ts';
 
 describe('objects with numbered fields', () => {
   it('are copied as any other', () => {

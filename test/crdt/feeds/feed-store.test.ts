@@ -2,7 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import type { FeedStore, FeedStoreEvents, Received } from '../../../src/crdt/feeds/feed-store.ts';
+import type { FeedStoreEvents, Received } from '../../../src/crdt/feeds/feed-receiver.ts';
+import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { FeedChange, StoreName } from '../../../src/crdt/feeds/feeds.ts';
 import { exchange, HostileAuthor, identityOf, snapshotPayload, storeOf, viewOf } from './feed-harness.ts';
 

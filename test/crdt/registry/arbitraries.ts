@@ -1,7 +1,8 @@
 /** Random records, claims and criteria, from small alphabets so that they meet. */
 import fc from 'fast-check';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { completeFields, makeRecord } from '../../../src/crdt/registry/record.ts';
+import { makeRecord } from '../../../src/crdt/registry/record.ts';
+import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 
 export const authors = ['node-a', 'node-b', 'node-c', 'node-d'] as NodeId[];
 export const agentIds = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'ä', '😀'];

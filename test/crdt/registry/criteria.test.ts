@@ -10,7 +10,8 @@ import {
   readPath,
   type Test,
 } from '../../../src/crdt/registry/criteria.ts';
-import { type AgentRecord, completeFields, makeRecord } from '../../../src/crdt/registry/record.ts';
+import { type AgentRecord, makeRecord } from '../../../src/crdt/registry/record.ts';
+import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 import { runs } from '../../simulation/seeds.ts';
 import { criteria, record } from './arbitraries.ts';
 

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../src/base/value.ts';
+import type { Problems } from '../../../src/crdt/registry/record.ts';
 import {
   completeFields,
   entryOfRecord,
   fieldNames,
-  type Problems,
   readFields,
   recordOfEntry,
-} from '../../../src/crdt/registry/record.ts';
+} from '../../../src/crdt/registry/record-fields.ts';
 import { record } from './arbitraries.ts';
 
 const author = 'node-a' as NodeId;

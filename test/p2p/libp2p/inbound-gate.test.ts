@@ -6,7 +6,8 @@ import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { relayedAddress } from '../../../src/base/identity/relayed-address.ts';
 import { type Clock, realClock } from '../../../src/base/runtime/clock.ts';
 import { InboundGate, networkOf } from '../../../src/p2p/libp2p/inbound-gate.ts';
-import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
+import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
+import type { Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network-options.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
 const echo = '/test/echo/1';

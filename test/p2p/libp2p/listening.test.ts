@@ -2,7 +2,8 @@ import { type ListenOptions, Server } from 'node:net';
 import os from 'node:os';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
-import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
+import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
+import type { Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network-options.ts';
 
 function denyInterfaces(): void {
   vi.spyOn(os, 'networkInterfaces').mockImplementation(() => {

@@ -12,7 +12,8 @@ import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { onTestFinished } from 'vitest';
 import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
-import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
+import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
+import type { Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network-options.ts';
 import type { NetworkEvents } from '../../../src/p2p/network.ts';
 
 export const networkKey = '0123456789abcdef'.repeat(4);

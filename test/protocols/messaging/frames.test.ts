@@ -4,8 +4,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { decodeFrame } from '../../../src/protocols/messaging/frame-reader.ts';
 import {
-  decodeFrame,
   drainingFrame,
   encodeCancel,
   encodeCredit,

@@ -5,8 +5,8 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 import type { ClusterMessagingStatus } from '../../../src/protocols/messaging/cluster.ts';
+import { decodeFrame } from '../../../src/protocols/messaging/frame-reader.ts';
 import {
-  decodeFrame,
   encodeCancel,
   encodeCredit,
   encodeItem,

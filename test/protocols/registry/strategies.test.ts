@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
-import { type AgentRecord, completeFields, makeRecord, type RecordFields } from '../../../src/crdt/registry/record.ts';
+import { type AgentRecord, makeRecord, type RecordFields } from '../../../src/crdt/registry/record.ts';
+import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 import { Strategies } from '../../../src/protocols/registry/strategies.ts';
 
 const agent = (id: string, fields: Partial<RecordFields> = {}, node = id): AgentRecord =>

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
-import { type AgentRecord, completeFields, makeRecord } from '../../../src/crdt/registry/record.ts';
+import { type AgentRecord, makeRecord } from '../../../src/crdt/registry/record.ts';
+import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 import type { RegistryEvent } from '../../../src/protocols/registry/registry.ts';
 import { WatchCursor } from '../../../src/protocols/registry/watch.ts';
 

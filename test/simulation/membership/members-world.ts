@@ -14,7 +14,8 @@ import type { Network } from '../../../src/p2p/network.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import type { MemberState } from '../../../src/protocols/membership/membership.ts';
-import { MeshMembership, type MeshMembershipOptions } from '../../../src/protocols/membership/mesh-membership.ts';
+import { MeshMembership } from '../../../src/protocols/membership/mesh-membership.ts';
+import type { MeshMembershipOptions } from '../../../src/protocols/membership/options.ts';
 
 const topic = 'test/feeds';
 const syncProtocol = '/test/sync/1';
