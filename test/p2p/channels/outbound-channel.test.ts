@@ -6,6 +6,7 @@ import {
   type OutboundChannelOptions,
 } from '../../../src/p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
+import { notConnected } from '../../../src/p2p/network-errors.ts';
 import { ManualClock } from '../../manual-clock.ts';
 
 const peer = 'peer' as NodeId;
@@ -140,7 +141,7 @@ test('a connection that turns out to have ended is made anew, once', async () =>
   });
   send(1);
   await news();
-  attempts[0]?.reject(new Error('It was ending.'));
+  attempts[0]?.reject(notConnected(peer));
   expect(await news()).toEqual([]);
   attempts[1]?.resolve(new ScriptedChannel());
   expect(await news()).toEqual(['opened', '1 sent']);
@@ -151,9 +152,9 @@ test('a peer that opens no channel at the second attempt either is unreachable',
   const { attempts, send, news } = harness({ ensureConnected: async () => undefined });
   send(1);
   await news();
-  attempts[0]?.reject(new Error('It was ending.'));
+  attempts[0]?.reject(notConnected(peer));
   await news();
-  attempts[1]?.reject(new Error('It does not speak this protocol.'));
+  attempts[1]?.reject(notConnected(peer));
   expect(await news()).toEqual(['1 unreachable', 'unreachable']);
   expect(attempts).toHaveLength(2);
 });
