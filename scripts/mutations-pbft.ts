@@ -42,8 +42,8 @@ const mutations: readonly Mutation[] = [
   {
     name: 'a restarted primary goes on',
     file: 'recovery.ts',
-    find: '  if (heard && isPrimary(state)) state.abdicated',
-    replace: '  if (heard && state.view < 0) state.abdicated',
+    find: '  if (heard && isPrimary(state)) state.steppedDown',
+    replace: '  if (heard && state.view < 0) state.steppedDown',
   },
   {
     name: 'the very first proposal does not wait for the disk',
@@ -161,7 +161,7 @@ const mutations: readonly Mutation[] = [
   {
     name: 'unsigned: used before the upgrade',
     file: 'unsigned.ts',
-    find: ' && replicated.application.isUpgraded === true',
+    find: ' && replicated.application.allowsUnsigned === true',
     replace: '',
   },
   {

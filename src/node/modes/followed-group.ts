@@ -118,7 +118,7 @@ export class FollowedGroup<Custom> {
     // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
     membership.on('change', ({ member }) => {
       if (member.state === 'left') ordering.validator?.replica.suspect(member.id);
-      else if (member.state === 'unreachable') ordering.validator?.replica.doubt(member.id);
+      else if (member.state === 'unreachable') ordering.validator?.replica.suspectIfSilent(member.id);
     });
     reportLostNodes({ membership, tools: this.#tools, isValidator: () => this.#isValidator, epochOf });
     const listedHosts = hostsInList(options);

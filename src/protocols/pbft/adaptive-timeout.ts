@@ -82,7 +82,7 @@ export function adaptiveTimeout({ rounds, roundMs }: Pace, shortestMs: number, b
  * Records that the primary proposed a batch of `bytes` bytes, `waitedMs` after this replica forwarded one of its
  * requests. `tolerance` is above 1 after view changes that did not help.
  */
-export function noteService(
+export function noteProposalDelay(
   pace: Pace,
   shortestMs: number,
   { waitedMs, bytes, tolerance }: { readonly waitedMs: number; readonly bytes: number; readonly tolerance: number },

@@ -34,9 +34,9 @@ export interface Application {
   readonly work?: number;
   /** True if a snapshot costs only what has changed since the last. Heavy batches then bring checkpoints forward. */
   readonly isIncremental?: boolean;
-  /** True once the state shows that every validator runs this release, and so knows its forms of messages. */
-  readonly isUpgraded?: boolean;
-  /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
+  /** True once the state shows that every validator accepts the unsigned messages of unsigned.ts. */
+  readonly allowsUnsigned?: boolean;
+  /** Names the rules by which commands lead to results and snapshots. Default 0. */
   readonly format?: number;
   /**
    * Answers a query without changing state, the same at every replica. If it throws, this replica sends no answer.

@@ -15,11 +15,11 @@ import { accuse } from './evidence.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
 import { collectGarbage } from './log.ts';
 import { type Checkpoint, type CheckpointProof, checkpointBytes, type Digest, type Message } from './messages.ts';
-import { startOver } from './pending.ts';
+import { resetForNewView } from './pending.ts';
 import { type Snapshot, takeSnapshot } from './replicated.ts';
 import {
   broadcast,
-  forgetDoubts,
+  clearSuspicion,
   inWindow,
   isPrimary,
   parametersOf,
@@ -194,7 +194,7 @@ function enterEpoch(turn: Turn, group: Group): void {
   state.group = group;
   Object.assign(state, { view: 0, active: true, attempt: 0, clock: undefined });
   if (isPrimary(state)) takeOverClock(state, now);
-  forgetDoubts(state);
+  clearSuspicion(state);
   Object.assign(state, { newView: undefined, reProposed: new Map(), viewFloor: low, nextSeq: low + 1, promised: low });
   state.viewSince = now.monotonicMs;
   state.progressAt = now.monotonicMs;
@@ -207,7 +207,7 @@ function enterEpoch(turn: Turn, group: Group): void {
     peer.suspects = -1;
     if (!isValidator(group, id) && state.peers.size > state.options.maxObservers) state.peers.delete(id);
   }
-  startOver(state.pending, now.monotonicMs);
+  resetForNewView(state.pending, now.monotonicMs);
   // Send a status at once. Replicas in an earlier epoch get the proof from their peers.
   state.statusAt = now.monotonicMs;
   report(turn, { kind: 'epoch', group, validator: isValidator(group, state.self) });

@@ -116,8 +116,8 @@ function sendQueued(turn: ClientTurn): void {
     const { operation, taken } = bundle(state.queue, state.context.parameters);
     const number = state.nextNumber++;
     const oldest = state.outstanding.keys().next().value ?? number;
-    const place = { session: state.session, number, acknowledged: oldest - 1 };
-    state.outstanding.set(number, issue(turn, place, operation, taken));
+    const header = { session: state.session, number, acknowledged: oldest - 1 };
+    state.outstanding.set(number, issue(turn, header, operation, taken));
   }
 }
 
@@ -144,21 +144,26 @@ function bundle(queue: Queued[], limits: GroupParameters): { operation: Operatio
   return { operation: { kind: 'commands', commands }, taken: queue.splice(0, commands.length) };
 }
 
-type Place = Pick<Request, 'session' | 'number' | 'acknowledged'>;
+type RequestHeader = Pick<Request, 'session' | 'number' | 'acknowledged'>;
 
-function makeRequest(state: ClientState, place: Place, operation: Operation, isSigned: boolean): Request {
+function makeRequest(state: ClientState, header: RequestHeader, operation: Operation, isSigned: boolean): Request {
   const { self: client, context } = state;
-  const { session, number, acknowledged } = place;
+  const { session, number, acknowledged } = header;
   const body = requestBody({ client, session, number, acknowledged, operation });
   const signature = isSigned ? state.sign(bodyBytes(context.groupId, 'request', body)) : context.groupId;
   const bytes = requestBytes(body, signature);
   return { type: 'request', client, session, number, acknowledged, operation, signature, bytes };
 }
 
-function issue(turn: ClientTurn, place: Place, operation: Operation, waiting: readonly Waiting[]): Outstanding {
+function issue(
+  turn: ClientTurn,
+  header: RequestHeader,
+  operation: Operation,
+  waiting: readonly Waiting[],
+): Outstanding {
   const { state, now } = turn;
-  const request = makeRequest(state, place, operation, !state.isInvited);
-  turn.effects.push({ type: 'send', to: addressees(turn, request), message: request });
+  const request = makeRequest(state, header, operation, !state.isInvited);
+  turn.effects.push({ type: 'send', to: recipientsOf(turn, request), message: request });
   const deadline = firstDeadline(waiting);
   return {
     request,
@@ -178,7 +183,7 @@ const maxShownBytes = 4 << 10;
  * Returns the first recipients of a request: usually the primary alone. After a retry, all validators get it and
  * forward it. Occasionally one backup gets it too, and measures how long the primary takes.
  */
-function addressees({ state, now }: ClientTurn, { number, bytes }: Request): readonly NodeId[] {
+function recipientsOf({ state, now }: ClientTurn, { number, bytes }: Request): readonly NodeId[] {
   const { validators } = state.group;
   const primary = likelyPrimary(state);
   if (bytes.length > maxShownBytes) return [primary];

@@ -21,13 +21,13 @@ function subject(statement: Statement): string {
 }
 
 /** Returns true if a contradiction about this statement's subject would still be reported. */
-export function isNews({ accused }: ReplicaState, statement: Statement): boolean {
+export function isUnreported({ accused }: ReplicaState, statement: Statement): boolean {
   return accused.size < maxAccused && !accused.has(subject(statement));
 }
 
 /** Reports two statements of one replica that contradict each other; once for each subject. */
 export function accuse(turn: Turn, first: Statement, second: Statement): void {
-  if (!isNews(turn.state, first)) return;
+  if (!isUnreported(turn.state, first)) return;
   turn.state.accused.add(subject(first));
   report(turn, {
     kind: 'evidence',

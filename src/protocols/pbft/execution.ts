@@ -12,7 +12,7 @@ import { noteExecuted, sliceCost } from './pacing.ts';
 import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
-import { standingOf } from './sessions.ts';
+import { requestStatus } from './sessions.ts';
 import {
   answer,
   answerTimeOf,
@@ -108,21 +108,21 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   const { state, now } = turn;
   if (!takesRequest(state, from, request)) return;
   inviteUnsigned(turn, from, request);
-  const standing = standingOf(state.replicated.sessions, request, parametersOf(state));
-  if (standing.kind === 'answered') {
-    if (from === request.client) reply(turn, request, standing.result);
+  const status = requestStatus(state.replicated.sessions, request, parametersOf(state));
+  if (status.kind === 'answered') {
+    if (from === request.client) reply(turn, request, status.result);
     return;
   }
   // A request for an unknown session is ordered only if its client sent it: other peers could replay it forever.
-  if (standing.kind === 'unknown-session' && from !== request.client) return;
+  if (status.kind === 'unknown-session' && from !== request.client) return;
   // Forwarded requests have more room: each backup may hold a window of them, and blames the primary if it drops one.
   const isForwarded = from !== request.client && isValidator(state.group, from);
   const windows = isForwarded ? state.group.validators.length : 1;
   if (request.operation.kind !== 'open' && hasFilled(state.pending, request.client, windows, parametersOf(state)))
     return;
-  if (!admit(state.pending, request, standing, state.options, now.monotonicMs)) return;
+  if (!admit(state.pending, request, status, state.options, now.monotonicMs)) return;
   armSuspicion(turn);
-  const known = standing.kind === 'fresh' && from === request.client;
+  const known = status.kind === 'fresh' && from === request.client;
   if (!known || !state.active || isPrimary(state)) return;
   if (passOnNow(state.pending, request, now.monotonicMs)) send(turn, primaryOf(state.group, state.view), request);
 }

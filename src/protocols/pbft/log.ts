@@ -16,9 +16,9 @@ export interface Slot {
   /** A proposal that a new view requires, not yet accepted because its batch is missing. */
   awaiting: Proposal | undefined;
   /** A proposal rejected for its timestamp. It is reconsidered if enough other replicas accept it. */
-  doubted: PrePrepare | undefined;
-  /** When the wait for others to accept `doubted` ends. */
-  doubtEnds: number;
+  untimely: PrePrepare | undefined;
+  /** When the wait for others to accept `untimely` ends. */
+  untimelyDeadline: number;
   readonly batches: Map<Digest, Batch>;
   readonly prepares: Map<NodeId, Prepare>;
   readonly commits: Map<NodeId, { readonly view: number; readonly digest: Digest }>;
@@ -56,8 +56,8 @@ export function slotAt(log: Log, seq: number): Slot {
     proposal: undefined,
     acceptedAt: Number.NEGATIVE_INFINITY,
     awaiting: undefined,
-    doubted: undefined,
-    doubtEnds: 0,
+    untimely: undefined,
+    untimelyDeadline: 0,
     batches: new Map(),
     prepares: new Map(),
     commits: new Map(),

@@ -12,7 +12,7 @@
  * - After a new-view message, the sequences that it covers get exactly its proposals. Fresh proposals go above them.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { noteRound, noteService, noteWithheld } from './adaptive-timeout.ts';
+import { noteProposalDelay, noteRound, noteWithheld } from './adaptive-timeout.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { preparesNeededBy, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
@@ -32,14 +32,14 @@ import {
   type Request,
 } from './messages.ts';
 import { costOfRequest, isOverdrawn, needsFiller, sliceCost } from './pacing.ts';
-import { admit, excuseHeldBack, longestWait, markProposed, takeRequests } from './pending.ts';
-import { standingOf } from './sessions.ts';
+import { admit, longestWait, markProposed, restartThrottledWaits, takeRequests } from './pending.ts';
+import { requestStatus } from './sessions.ts';
 import {
   armSuspicion,
   broadcast,
   epochEnd,
   executedBy,
-  hasAbdicated,
+  hasSteppedDown,
   highWatermark,
   inWindow,
   isPrimary,
@@ -60,7 +60,7 @@ import { omitsSignatures } from './unsigned.ts';
  */
 export function propose(turn: Turn): void {
   const { state } = turn;
-  if (!state.active || !isPrimary(state) || hasAbdicated(state)) return;
+  if (!state.active || !isPrimary(state) || hasSteppedDown(state)) return;
   state.nextSeq = Math.max(state.nextSeq, state.log.low + 1, state.viewFloor + 1);
   while (state.nextSeq <= highWatermark(state)) {
     const batch = nextBatch(turn);
@@ -125,12 +125,12 @@ export function onPrePrepare(turn: Turn, message: PrePrepare): void {
   if (batch === undefined || isPrimary(state)) return;
   if (slot.committed !== undefined && slot.committed !== message.digest) return;
   if (!mayFill(turn, slot, message, batch)) return;
-  judgeService(turn, message, batch);
+  measurePrimary(turn, message, batch);
   accept(turn, slot, message, batch, false);
 }
 
 /** Records whether the primary proposed this batch late, or withheld its vote for an earlier batch. */
-function judgeService({ state, now }: Turn, { seq }: PrePrepare, batch: Batch): void {
+function measurePrimary({ state, now }: Turn, { seq }: PrePrepare, batch: Batch): void {
   if (withholdsVotes(state, seq)) {
     noteWithheld(state.pace);
     return;
@@ -141,7 +141,7 @@ function judgeService({ state, now }: Turn, { seq }: PrePrepare, batch: Batch): 
   const isFull = batch.requests.length * 2 > parametersOf(state).maxBatchRequests || cost >= sliceCost;
   if (waitedMs === undefined || isFull) return;
   const service = { waitedMs, bytes: batch.bytes.length, tolerance: toleranceOf(state) };
-  noteService(state.pace, state.options.requestTimeoutMs, service);
+  noteProposalDelay(state.pace, state.options.requestTimeoutMs, service);
 }
 
 /** An honest primary's vote for a proposal arrives well before it has made this many further proposals. */
@@ -155,10 +155,10 @@ function withholdsVotes({ log, view, group }: ReplicaState, seq: number): boolea
 }
 
 /**
- * How long a backup waits for others to accept a proposal whose time it doubts, in minimum timeouts. This does not grow
+ * How long a backup waits for others to accept a proposal whose time it rejects, in minimum timeouts. This does not grow
  * with the other timeouts: a proposal that an outage made too old for all backups blocks its view for good.
  */
-const doubtTimeouts = 4;
+const untimelyTimeouts = 4;
 
 /** Returns true if the current view allows this proposal in this slot. */
 function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boolean {
@@ -168,11 +168,11 @@ function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boo
   if (isTimely(state, batch.time, now, state.options.maxClockSkewMs)) return true;
   // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
-  if (slot.doubted?.view !== message.view) {
-    slot.doubtEnds = now.monotonicMs + doubtTimeouts * state.options.requestTimeoutMs;
-    state.suspectAt = Math.min(state.suspectAt ?? now.monotonicMs, slot.doubtEnds);
+  if (slot.untimely?.view !== message.view) {
+    slot.untimelyDeadline = now.monotonicMs + untimelyTimeouts * state.options.requestTimeoutMs;
+    state.suspectAt = Math.min(state.suspectAt ?? now.monotonicMs, slot.untimelyDeadline);
   }
-  slot.doubted = message;
+  slot.untimely = message;
   return false;
 }
 
@@ -191,7 +191,7 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
   slot.proposal = proposal;
   slot.acceptedAt = now.monotonicMs;
   slot.awaiting = undefined;
-  slot.doubted = undefined;
+  slot.untimely = undefined;
   slot.batches.set(digest, batch);
   dropUnneededBatches(slot);
   const message: PrePrepare = { ...proposal, type: 'prePrepare', batch };
@@ -204,11 +204,11 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
   turn.effects.push({ type: 'persist', record: { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) } });
   // Keep the requests pending, so that the next primary can propose them again and a stall is detected.
   for (const request of batch.requests) {
-    const standing = standingOf(state.replicated.sessions, request, parametersOf(state));
-    if (standing.kind === 'fresh') admit(state.pending, request, standing, state.options, now.monotonicMs);
+    const status = requestStatus(state.replicated.sessions, request, parametersOf(state));
+    if (status.kind === 'fresh') admit(state.pending, request, status, state.options, now.monotonicMs);
   }
   markProposed(state.pending, batch.requests);
-  excuseHeldBack(state.pending, batch.requests, parametersOf(state), now.monotonicMs);
+  restartThrottledWaits(state.pending, batch.requests, parametersOf(state), now.monotonicMs);
   armSuspicion(turn);
   if (announce && !early) broadcast(turn, message);
   if (!isPrimary(state) && preparesNeededBy(state.group) > 0) votePrepare(turn, slot, proposal);
@@ -234,8 +234,8 @@ export function onPrepare(turn: Turn, message: Prepare): void {
     return;
   }
   slot.prepares.set(message.replica, message);
-  const { proposal, doubted } = slot;
-  if (doubted?.view === message.view && doubted.digest === message.digest) onPrePrepare(turn, doubted);
+  const { proposal, untimely } = slot;
+  if (untimely?.view === message.view && untimely.digest === message.digest) onPrePrepare(turn, untimely);
   if (proposal?.view !== message.view) return;
   if (proposal.digest === message.digest) checkPrepared(turn, slot);
   else showProposal(turn, slot, proposal, message.replica);

@@ -12,7 +12,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { GroupParameters } from './group.ts';
 import type { Request } from './messages.ts';
-import { type SessionTable, type Standing, standingOf } from './sessions.ts';
+import { type RequestStatus, requestStatus, type SessionTable } from './sessions.ts';
 
 interface PendingRequest {
   readonly request: Request;
@@ -48,12 +48,12 @@ export const createPending = (): Pending => ({ clients: new Map(), count: 0, byt
 export function admit(
   pending: Pending,
   request: Request,
-  standing: Standing,
+  status: RequestStatus,
   limits: PendingLimits,
   now: number,
 ): boolean {
-  if (standing.kind === 'answered') return false;
-  const key = keyOf(request, standing);
+  if (status.kind === 'answered') return false;
+  const key = keyOf(request, status);
   const queue = pending.clients.get(request.client);
   const known = queue?.requests.get(key);
   // The `open` of a later incarnation replaces an earlier one. Otherwise the first request is kept.
@@ -78,9 +78,9 @@ export function hasFilled(pending: Pending, client: NodeId, windows: number, lim
   return (pending.clients.get(client)?.requests.size ?? 0) >= windows * (limits.sessionWindow + 2);
 }
 
-function keyOf(request: Request, standing: Standing): 'open' | 'stray' | number {
+function keyOf(request: Request, status: RequestStatus): 'open' | 'stray' | number {
   if (request.operation.kind === 'open') return 'open';
-  return standing.kind === 'unknown-session' ? 'stray' : request.number;
+  return status.kind === 'unknown-session' ? 'stray' : request.number;
 }
 
 function remove(pending: Pending, queue: ClientQueue, key: 'open' | 'stray' | number): void {
@@ -147,7 +147,7 @@ export function markProposed(pending: Pending, requests: readonly Request[]): vo
  * Restarts the wait of a client's other requests if this batch holds much of its share. The primary may have held them
  * back for that reason, so the time until now does not show that it is slow.
  */
-export function excuseHeldBack(
+export function restartThrottledWaits(
   pending: Pending,
   batch: readonly Request[],
   limits: GroupParameters,
@@ -202,11 +202,11 @@ function pruneQueue(
   queue.headSince = now;
   for (const [key, entry] of queue.requests) {
     const { request } = entry;
-    const standing = standingOf(sessions, request, parameters);
+    const status = requestStatus(sessions, request, parameters);
     const same = request.session === executed?.session && request.number === executed.number;
-    if (same || standing.kind === 'answered' || (standing.kind === 'unknown-session' && key !== 'stray')) {
+    if (same || status.kind === 'answered' || (status.kind === 'unknown-session' && key !== 'stray')) {
       remove(pending, queue, key);
-    } else if (key === 'stray' && standing.kind === 'fresh') {
+    } else if (key === 'stray' && status.kind === 'fresh') {
       // A request of the previous session may still have this number.
       remove(pending, queue, request.number);
       queue.requests.delete(key);
@@ -236,7 +236,7 @@ export function expireStrays(pending: Pending, now: number): void {
 }
 
 /** Resets the queue for a new view: every request may be proposed again, and all timeouts restart. */
-export function startOver(pending: Pending, now: number): void {
+export function resetForNewView(pending: Pending, now: number): void {
   for (const queue of pending.clients.values()) {
     queue.headSince = now;
     for (const entry of queue.requests.values()) {

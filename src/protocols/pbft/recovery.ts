@@ -51,7 +51,7 @@ export function restore(
   state.recorded = records.length > 0;
   // A pre-prepare is sent before it is on disk, so the previous run may have made a proposal that is not in the log.
   const heard = state.recorded && state.group.validators.length > 1;
-  if (heard && isPrimary(state)) state.abdicated = { epoch: state.group.epoch, view: state.view };
+  if (heard && isPrimary(state)) state.steppedDown = { epoch: state.group.epoch, view: state.view };
   return state;
 }
 

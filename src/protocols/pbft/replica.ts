@@ -41,7 +41,7 @@ import {
   onNewView,
   onUnreachable,
   onViewChange,
-  resumeAbdication,
+  resumeStepDown,
   resumeViewChange,
 } from './view-change.ts';
 import { clockSeq, onClock } from './wall-clocks.ts';
@@ -74,7 +74,7 @@ function onStart(turn: Turn): void {
   resumeCommits(turn);
   resumeCheckpoints(turn);
   resumeViewChange(turn);
-  resumeAbdication(turn);
+  resumeStepDown(turn);
 }
 
 function onMessage(turn: Turn, { from, message }: Accepted): void {

@@ -49,7 +49,7 @@ export interface RequestResult {
 }
 
 /** Each client's cost in the current batch: the bytes of its results, plus the `work` of its commands. */
-type Given = Map<NodeId, number>;
+type ClientCosts = Map<NodeId, number>;
 
 /**
  * Executes the batch of the next sequence. This blocks every validator, so each client has a budget per batch.
@@ -58,18 +58,18 @@ type Given = Map<NodeId, number>;
 export function executeBatch(state: Replicated, batch: Batch, limits: GroupParameters): RequestResult[] {
   const seq = state.executed + 1;
   if (batch.time > state.time) state.time = batch.time;
-  const given: Given = new Map();
+  const costs: ClientCosts = new Map();
   state.work = 0;
   const results = batch.requests.map((request) => ({
     request,
-    result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, given)),
+    result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, costs)),
   }));
   state.executed = seq;
   passEpoch(state.membership, seq);
   return results;
 }
 
-function run(state: Replicated, request: Request, seq: number, limits: GroupParameters, given: Given): Outcome {
+function run(state: Replicated, request: Request, seq: number, limits: GroupParameters, costs: ClientCosts): Outcome {
   const { operation, client } = request;
   if (operation.kind === 'open') return { kind: 'refused' };
   if (operation.kind === 'reconfigure') {
@@ -77,7 +77,7 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
   }
   let size = 0;
   const results = operation.commands.map((command): CommandResult => {
-    const before = given.get(client) ?? 0;
+    const before = costs.get(client) ?? 0;
     if (before > limits.maxResultBytes / 2) {
       size += 1;
       return { ok: false, reason: 'postponed' };
@@ -85,7 +85,7 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
     const result = applyCommand(state, command, seq, client);
     const bytes = result.ok ? result.value.length + 8 : 1;
     const { work = 0 } = state.application;
-    given.set(client, before + bytes + work);
+    costs.set(client, before + bytes + work);
     state.work += Math.max(0, work);
     size += bytes;
     // The command has run. Only its result is withheld, identically at every replica.

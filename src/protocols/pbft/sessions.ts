@@ -39,16 +39,16 @@ export const createSessionTable = (): SessionTable => ({ sessions: new Map(), co
 const dropped = new Uint8Array(0);
 
 /** The status of a request before it is executed. */
-export type Standing =
+export type RequestStatus =
   /** Not executed yet, and allowed to run. */
   | { readonly kind: 'fresh' }
   /** Answered without executing anything; `result` is the encoded outcome. */
   | { readonly kind: 'answered'; readonly result: Uint8Array }
   | { readonly kind: 'unknown-session' };
 
-const answered = (outcome: Outcome): Standing => ({ kind: 'answered', result: encodeOutcome(outcome) });
+const answered = (outcome: Outcome): RequestStatus => ({ kind: 'answered', result: encodeOutcome(outcome) });
 
-export function standingOf(table: SessionTable, request: Request, limits: GroupParameters): Standing {
+export function requestStatus(table: SessionTable, request: Request, limits: GroupParameters): RequestStatus {
   const session = table.sessions.get(request.client);
   if (request.operation.kind === 'open') {
     if (session === undefined || request.number > session.incarnation) return { kind: 'fresh' };
@@ -73,9 +73,9 @@ export function executeOnce(
   limits: GroupParameters,
   run: () => Outcome,
 ): Uint8Array {
-  const standing = standingOf(table, request, limits);
-  if (standing.kind === 'answered') return standing.result;
-  if (standing.kind === 'unknown-session') return encodeOutcome({ kind: 'no-session' });
+  const status = requestStatus(table, request, limits);
+  if (status.kind === 'answered') return status.result;
+  if (status.kind === 'unknown-session') return encodeOutcome({ kind: 'no-session' });
   if (request.operation.kind === 'open')
     return encodeOutcome({ kind: 'opened', session: open(table, request, limits) });
   const session = table.sessions.get(request.client) as Session;

@@ -76,7 +76,7 @@ export interface ReplicaSetup {
 }
 
 /** A validator counts as silent after this many `idleStatusMs` without a message. */
-const silentTurns = 3;
+const silentIntervals = 3;
 
 /** The record of another node: one per validator and observer. */
 export interface Peer {
@@ -183,7 +183,7 @@ export interface ReplicaState extends Timekeeping {
   /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
   /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
-  abdicated: { readonly epoch: number; readonly view: number } | undefined;
+  steppedDown: { readonly epoch: number; readonly view: number } | undefined;
   /** The next sequence this replica would propose. */
   nextSeq: number;
   /** The highest sequence that this replica voted to commit. Reads wait until it is executed. */
@@ -265,7 +265,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     isCongested: false,
     excess: 0,
     recorded: false,
-    abdicated: undefined,
+    steppedDown: undefined,
     nextSeq: 1,
     promised: 0,
     pending: createPending(),
@@ -285,8 +285,8 @@ export const parametersOf = (state: ReplicaState): GroupParameters => state.cont
 export const executedBy = (state: ReplicaState): number => state.replicated.executed;
 export const isPrimary = (state: ReplicaState): boolean => primaryOf(state.group, state.view) === state.self;
 /** Returns true if this replica is the primary of its view and has given that view up. */
-export function hasAbdicated({ abdicated, group, view }: ReplicaState): boolean {
-  return abdicated !== undefined && abdicated.epoch === group.epoch && abdicated.view === view;
+export function hasSteppedDown({ steppedDown, group, view }: ReplicaState): boolean {
+  return steppedDown !== undefined && steppedDown.epoch === group.epoch && steppedDown.view === view;
 }
 export const votes = (state: ReplicaState): boolean => isValidator(state.group, state.self);
 
@@ -322,7 +322,7 @@ export const answerTimeOf = ({ options, pace }: ReplicaState): number =>
   Math.max(options.statusIntervalMs, 3 * pace.roundMs);
 
 /** Clears all suspicion of the previous primary. */
-export function forgetDoubts(state: ReplicaState): void {
+export function clearSuspicion(state: ReplicaState): void {
   state.suspecting = false;
   state.lostSince = undefined;
   state.othersSince = undefined;
@@ -356,7 +356,7 @@ export function broadcast(turn: Turn, message: Message): void {
 /** Returns true if the validator has missed several status messages. */
 export function isSilent({ state, now }: Turn, id: NodeId): boolean {
   const peer = state.peers.get(id);
-  return peer !== undefined && now.monotonicMs - peer.heardAt > silentTurns * state.options.idleStatusMs;
+  return peer !== undefined && now.monotonicMs - peer.heardAt > silentIntervals * state.options.idleStatusMs;
 }
 
 export function report(turn: Turn, event: ReplicaEvent): void {

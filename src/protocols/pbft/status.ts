@@ -20,7 +20,7 @@ import {
   type Turn,
 } from './state.ts';
 import { askForParts } from './transfer.ts';
-import { askForCertified, noteView, reconsider } from './view-change.ts';
+import { askForCertified, noteView, withdrawSuspicion } from './view-change.ts';
 import { tellClock } from './wall-clocks.ts';
 
 /** The most requests forwarded to the primary with each status. */
@@ -53,7 +53,7 @@ export function tick(turn: Turn): void {
   const { statusIntervalMs, idleStatusMs } = state.options;
   expireStrays(state.pending, now.monotonicMs);
   state.statusAt = now.monotonicMs + (isBusy(state) ? statusIntervalMs : idleStatusMs);
-  reconsider(turn);
+  withdrawSuspicion(turn);
   broadcastStatus(turn);
   fetchMissing(turn);
   askForCertified(turn);
@@ -121,7 +121,7 @@ function bitsOf(slot: Slot, view: number): number {
 }
 
 /** A message that another replica is missing. */
-interface Lack {
+interface Retransmission {
   readonly message: Message;
   /** True for a large message that only one replica needs to send. */
   readonly isLarge: boolean;
@@ -136,7 +136,7 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   const { state, now } = turn;
   const isReport = !mayBeQuery(state, status);
   if (isReport) noteView(turn, from, status);
-  if (!isValidator(state.group, from)) greet(turn, from, status.epoch > state.group.epoch);
+  if (!isValidator(state.group, from)) sendOwnStatus(turn, from, status.epoch > state.group.epoch);
   const peer = peerOf(turn, from);
   if (isReport) peer.executed = status.executed;
   if (isReport && isValidator(state.group, from) && isValidator(state.group, state.self)) peer.statuses += 1;
@@ -145,7 +145,7 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   const pauseMs =
     repeats === 0 ? state.options.statusGapMs : answerTimeOf(state) * (2 ** Math.min(repeats - 1, 4) - 0.5);
   if (now.monotonicMs - peer.answeredAt < pauseMs) return;
-  const lacks = status.epoch > state.group.epoch ? [] : [...lacksOf(turn, from, status, repeats)];
+  const lacks = status.epoch > state.group.epoch ? [] : [...missingMessages(turn, from, status, repeats)];
   const { validators } = state.group;
   const { length } = validators;
   const placeAfterPrimary = (validators.indexOf(state.self) - (state.view % length) + length) % length;
@@ -170,7 +170,7 @@ function mayBeQuery(state: ReplicaState, { view, suspects, executed, slots }: St
  * epoch (`isAhead`). A newcomer answers the latter too, because it knows only the founders, which may all be gone.
  * Its answer shows the peer what it is missing.
  */
-function greet(turn: Turn, from: NodeId, isAhead: boolean): void {
+function sendOwnStatus(turn: Turn, from: NodeId, isAhead: boolean): void {
   const { state, now } = turn;
   const peer = peerOf(turn, from);
   const isOurs = isAhead || isValidator(state.group, state.self);
@@ -179,7 +179,7 @@ function greet(turn: Turn, from: NodeId, isAhead: boolean): void {
   send(turn, from, statusOf(state));
 }
 
-function* lacksOf(turn: Turn, from: NodeId, status: Status, repeats: number): Generator<Lack> {
+function* missingMessages(turn: Turn, from: NodeId, status: Status, repeats: number): Generator<Retransmission> {
   const { state } = turn;
   if (status.stable < state.log.low || status.epoch < state.group.epoch) {
     const epochs = state.epochProofs.filter(({ head }) => head.group.epoch > status.epoch);
@@ -187,11 +187,11 @@ function* lacksOf(turn: Turn, from: NodeId, status: Status, repeats: number): Ge
   }
   if (status.epoch < state.group.epoch) return;
   for (const [seq, message] of state.ownCheckpoints) if (seq > status.stable) yield { message, isLarge: false };
-  if (isValidator(state.group, from)) yield* lacksOfView(state, status);
-  yield* lacksOfSlots(turn, from, status, repeats);
+  if (isValidator(state.group, from)) yield* missingOfView(state, status);
+  yield* missingOfSlots(turn, from, status, repeats);
 }
 
-function* lacksOfView(state: ReplicaState, status: Status): Generator<Lack> {
+function* missingOfView(state: ReplicaState, status: Status): Generator<Retransmission> {
   const isBehind = status.view < state.view || (status.view === state.view && !status.active);
   if (!isBehind) return;
   if (state.active) {
@@ -207,7 +207,12 @@ function* lacksOfView(state: ReplicaState, status: Status): Generator<Lack> {
  * Yields only a `committed` claim for a decided slot: f + 1 claims prove the decision, and the peer fetches the batch.
  * If that does not help, too few replicas have decided. The peer then gets the votes, as for an undecided slot.
  */
-function* lacksOfSlots({ state, now }: Turn, from: NodeId, status: Status, repeats: number): Generator<Lack> {
+function* missingOfSlots(
+  { state, now }: Turn,
+  from: NodeId,
+  status: Status,
+  repeats: number,
+): Generator<Retransmission> {
   const isTogether = status.view === state.view && status.active && state.active && isValidator(state.group, from);
   for (let index = 0; index < maxClaims; index++) {
     const seq = status.executed + 1 + index;
@@ -217,14 +222,14 @@ function* lacksOfSlots({ state, now }: Turn, from: NodeId, status: Status, repea
     const bits = status.slots[index] ?? 0;
     const { committed } = slot;
     if (isTogether && index < statusSlots && (committed === undefined || repeats > 0))
-      yield* lacksOfSlot(state, slot, bits);
+      yield* missingOfSlot(state, slot, bits);
     if (committed !== undefined && (bits & slotBits.committed) === 0) {
       yield { message: { type: 'committed', epoch: state.group.epoch, seq, digest: committed }, isLarge: false };
     }
   }
 }
 
-function* lacksOfSlot(state: ReplicaState, slot: Slot, bits: number): Generator<Lack> {
+function* missingOfSlot(state: ReplicaState, slot: Slot, bits: number): Generator<Retransmission> {
   const { proposal, seq } = slot;
   if (proposal?.view !== state.view) return;
   const { epoch, view, digest } = proposal;

@@ -3,7 +3,7 @@
  * more than everything else. At n = 4 this saves a third of the verifications in the normal case, and nearly all for
  * retransmitted or replayed messages. It only reads state; a message that passes is still verified before use.
  */
-import { isNews } from './evidence.ts';
+import { isUnreported } from './evidence.ts';
 import type { Message, PrePrepare, Prepare, ViewChange } from './messages.ts';
 import { inWindow, type ReplicaState } from './state.ts';
 
@@ -17,7 +17,7 @@ export function isNeeded(state: ReplicaState, message: Message): boolean {
     case 'checkpoint': {
       const here = message.epoch === state.group.epoch && inWindow(state, message.seq);
       const known = state.checkpoints.get(message.seq)?.get(message.replica);
-      return here && (known === undefined || (known.digest !== message.digest && isNews(state, message)));
+      return here && (known === undefined || (known.digest !== message.digest && isUnreported(state, message)));
     }
     case 'viewChange':
       return viewChangeNeeded(state, message);
@@ -36,7 +36,7 @@ function proposalNeeded(state: ReplicaState, message: PrePrepare): boolean {
   const { epoch, view, seq, digest } = message;
   if (epoch !== state.group.epoch || view !== state.view || !state.active || !inWindow(state, seq)) return false;
   const known = state.log.slots.get(seq)?.proposal;
-  return known?.view !== view || (known.digest !== digest && isNews(state, message));
+  return known?.view !== view || (known.digest !== digest && isUnreported(state, message));
 }
 
 /** Drops a surplus vote, unless it is the first to contradict another vote of the same replica. */
@@ -46,7 +46,7 @@ function prepareNeeded(state: ReplicaState, message: Prepare): boolean {
   const slot = state.log.slots.get(seq);
   const known = slot?.prepares.get(replica);
   if (known !== undefined && known.view >= view) {
-    return known.view === view && known.digest !== digest && isNews(state, message);
+    return known.view === view && known.digest !== digest && isUnreported(state, message);
   }
   const done = slot !== undefined && slot.commitView >= view;
   return !done || slot.proposal?.digest !== digest;
@@ -55,7 +55,7 @@ function prepareNeeded(state: ReplicaState, message: Prepare): boolean {
 function viewChangeNeeded(state: ReplicaState, change: ViewChange): boolean {
   if (change.epoch !== state.group.epoch) return false;
   const known = state.viewChanges.get(change.replica);
-  if (known?.view === change.view) return Buffer.compare(known.body, change.body) !== 0 && isNews(state, change);
+  if (known?.view === change.view) return Buffer.compare(known.body, change.body) !== 0 && isUnreported(state, change);
   const late = change.view < state.view || (change.view === state.view && state.active);
   return !late && (known?.view ?? -1) < change.view;
 }

@@ -4,7 +4,7 @@
  * still counts in no other group.
  *
  * Invariants:
- * - No unsigned message starts before `Application.isUpgraded`. Earlier releases take it for a forgery.
+ * - No unsigned message starts before `Application.allowsUnsigned`. Until then it may be taken for a forgery.
  * - With f > 0 no unsigned request is pending, so an honest validator never proposes or forwards one.
  *
  * A client signs until a validator invites it not to, and signs every retry. So a validator may drop any unsigned
@@ -17,7 +17,7 @@ import { removeWhere } from './pending.ts';
 import { answer, type ReplicaState, type Turn, votes } from './state.ts';
 
 export const omitsSignatures = ({ group, replicated }: ReplicaState): boolean =>
-  group.f === 0 && replicated.application.isUpgraded === true;
+  group.f === 0 && replicated.application.allowsUnsigned === true;
 
 /** Returns false for an unsigned request that this replica must not believe, or could not pass on. */
 export function takesRequest(state: ReplicaState, from: NodeId, request: Request): boolean {
@@ -26,7 +26,7 @@ export function takesRequest(state: ReplicaState, from: NodeId, request: Request
   return state.group.f === 0 && isValidator(state.group, from);
 }
 
-/** Tells a client that has signed that it need not. No request has number 0, so earlier releases ignore this reply. */
+/** Tells a client that has signed that it need not. No request has number 0, so this reply answers none. */
 export function inviteUnsigned(turn: Turn, from: NodeId, request: Request): void {
   const { state } = turn;
   const { client } = request;

@@ -35,14 +35,14 @@ import {
   type ViewChange,
 } from './messages.ts';
 import { adoptReProposals, signProposal } from './normal-case.ts';
-import { passOn, startOver, waitingSince } from './pending.ts';
+import { passOn, resetForNewView, waitingSince } from './pending.ts';
 import { planNewView } from './re-proposals.ts';
 import {
   broadcast,
+  clearSuspicion,
   epochEnd,
   executedBy,
-  forgetDoubts,
-  hasAbdicated,
+  hasSteppedDown,
   inWindow,
   isPrimary,
   isSilent,
@@ -94,17 +94,17 @@ function viewDeadline(state: ReplicaState): number {
   const timeoutMs = timeoutOf(state);
   const votesMs = Math.min(voteTimeouts * timeoutMs, state.options.maxTimeoutMs);
   const primaryEnds = Math.max(primary, state.viewSince) + timeoutMs;
-  return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state), joinsAt(state));
+  return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, untimelyDeadline(state), joinsAt(state));
 }
 
 /** Returns when this replica joins the suspicion of f + 1 others. This wait does not double, as theirs already has. */
 const joinsAt = (state: ReplicaState): number => (state.othersSince ?? Number.POSITIVE_INFINITY) + timeoutOf(state, 1);
 
-/** Returns when the wait ends for the first undecided proposal whose time this replica doubts. */
-function doubtEnds(state: ReplicaState): number {
+/** Returns when the wait ends for the first undecided proposal whose time this replica rejects. */
+function untimelyDeadline(state: ReplicaState): number {
   for (let seq = executedBy(state) + 1; seq <= state.log.highest; seq++) {
     const slot = state.log.slots.get(seq);
-    if (slot?.doubted?.view === state.view && slot.committed === undefined) return slot.doubtEnds;
+    if (slot?.untimely?.view === state.view && slot.committed === undefined) return slot.untimelyDeadline;
   }
   return Number.POSITIVE_INFINITY;
 }
@@ -119,14 +119,14 @@ function votingSince(state: ReplicaState): number {
 }
 
 /** Withdraws a suspicion whose cause is gone. */
-export function reconsider({ state, now }: Turn): void {
+export function withdrawSuspicion({ state, now }: Turn): void {
   if (!state.suspecting || !state.active || state.lostSince !== undefined) return;
-  const isForGood = isTooSlow(state.pace) || hasAbdicated(state) || resigns(state);
+  const isForGood = isTooSlow(state.pace) || hasSteppedDown(state) || stepsDown(state);
   if (!isForGood && viewDeadline(state) > now.monotonicMs) state.suspecting = false;
 }
 
 /** Returns true if the primary itself wants to leave the view. */
-const resigns = (state: ReplicaState): boolean =>
+const stepsDown = (state: ReplicaState): boolean =>
   (state.peers.get(primaryOf(state.group, state.view))?.suspects ?? -1) >= state.view;
 
 /** Suspects an unreachable primary until it sends a message again. Ending the view still takes a quorum. */
@@ -138,9 +138,9 @@ export function onUnreachable(turn: Turn, peer: NodeId): void {
 }
 
 /** Asks for a view change if this replica is a restarted primary that may have lost proposals. */
-export function resumeAbdication(turn: Turn): void {
+export function resumeStepDown(turn: Turn): void {
   const { state } = turn;
-  if (hasAbdicated(state) && state.active && votes(state) && !state.suspecting) suspect(turn);
+  if (hasSteppedDown(state) && state.active && votes(state) && !state.suspecting) suspect(turn);
 }
 
 function suspect(turn: Turn): void {
@@ -154,8 +154,8 @@ export function noteView(turn: Turn, from: NodeId, status: Status): void {
   const { state } = turn;
   if (status.epoch !== state.group.epoch || !isValidator(state.group, from) || !votes(state)) return;
   peerOf(turn, from).suspects = status.suspects ? status.view : status.view - 1;
-  // Do not wait for a primary that resigns. A malicious primary that does so only ends its own view.
-  if (resigns(state) && state.active && !state.suspecting) suspect(turn);
+  // Do not wait for a primary that steps down. A malicious primary that does so only ends its own view.
+  if (stepsDown(state) && state.active && !state.suspecting) suspect(turn);
   considerLeaving(turn);
 }
 
@@ -189,7 +189,7 @@ function startViewChange(turn: Turn, view: number): void {
   state.view = view;
   state.active = false;
   state.attempt++;
-  forgetDoubts(state);
+  clearSuspicion(state);
   for (const slot of state.log.slots.values()) slot.awaiting = undefined;
   const prepared: PreparedCertificate[] = [];
   for (let seq = state.log.low + 1; seq <= state.log.highest; seq++) {
@@ -347,7 +347,7 @@ function enterView(turn: Turn, message: NewView, announce: boolean): void {
   setView(state, message);
   state.viewSince = now.monotonicMs;
   state.progressAt = now.monotonicMs;
-  startOver(state.pending, now.monotonicMs);
+  resetForNewView(state.pending, now.monotonicMs);
   state.statusAt = now.monotonicMs;
   const primary = primaryOf(state.group, view);
   report(turn, { kind: 'view', view, primary, active: true });
@@ -363,7 +363,7 @@ export function setView(state: ReplicaState, message: NewView): void {
   state.view = message.view;
   state.active = true;
   state.clock = undefined;
-  forgetDoubts(state);
+  clearSuspicion(state);
   state.newView = message;
   state.reProposed = new Map(proposals.map(({ seq, digest }) => [seq, digest]));
   state.viewFloor = checkpoint.head.seq + proposals.length;

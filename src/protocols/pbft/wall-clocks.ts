@@ -15,10 +15,10 @@ import { peerOf, type ReplicaState, send, type Turn } from './state.ts';
 
 /** Within this distance the own clock is used, because those of peers seem late by the delay of the network. */
 const toleranceMs = 1_000;
-/** A peer that has sent this many statuses and no clock runs a release that tells none. It votes for the own clock. */
+/** Sending a clock is optional. A peer that has sent this many statuses without one votes for the own clock. */
 const maxStatusesWithoutClock = 3;
 
-/** No state is fetched for this sequence. So earlier releases ignore a clock in this form, but refuse a new type. */
+/** No state is fetched for this sequence. So a peer that reads no clocks ignores one in this form. */
 export const clockSeq = 0;
 const [telling, asking] = [0, 1];
 

@@ -4,8 +4,8 @@ import {
   adaptiveTimeout,
   createPace,
   isTooSlow,
+  noteProposalDelay,
   noteRound,
-  noteService,
 } from '../../../src/protocols/pbft/adaptive-timeout.ts';
 import { clientNode, Table } from './table.ts';
 
@@ -51,7 +51,7 @@ describe('patience', () => {
 
 describe('service', () => {
   const serve = (pace: ReturnType<typeof createPace>, waitedMs: number, bytes = 100, tolerance = 1): void =>
-    noteService(pace, shortest, { waitedMs, bytes, tolerance });
+    noteProposalDelay(pace, shortest, { waitedMs, bytes, tolerance });
 
   it('is too slow when it is late for long, compared with what the votes take', () => {
     const [near, far] = [learnt(2, 2, 2, 2, 2), learnt(300, 300, 300, 300, 300)];
@@ -133,7 +133,8 @@ describe('rounds that an outage held up', () => {
     for (let number = 8; number <= 11; number++) table.order(number, `x${number}`);
     // Only the primary's side of the split had the proposals during the outage.
     const pace = table.states[1]?.pace ?? learnt(2, 2, 2, 2, 2);
-    for (let batch = 0; batch < 8; batch++) noteService(pace, shortest, { waitedMs: 1_000, bytes: 0, tolerance: 1 });
+    for (let batch = 0; batch < 8; batch++)
+      noteProposalDelay(pace, shortest, { waitedMs: 1_000, bytes: 0, tolerance: 1 });
     expect(isTooSlow(pace)).toBe(false);
   });
 

@@ -8,15 +8,15 @@ import {
   passOn,
   passOnNow,
   removeExecuted,
-  startOver,
+  resetForNewView,
   takeRequests,
   waitingSince,
 } from '../../../src/protocols/pbft/pending.ts';
 import {
   createSessionTable,
   executeOnce,
+  requestStatus,
   type SessionTable,
-  standingOf,
 } from '../../../src/protocols/pbft/sessions.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 
@@ -41,7 +41,7 @@ function request(client: number, session: number, number: number, length = 10): 
 describe('pending requests', () => {
   const sessions = tableWithSessions(1, 2, 3);
   const put = (pending: ReturnType<typeof createPending>, one: Request, now = 0): boolean =>
-    admit(pending, one, standingOf(sessions, one, limits), room, now);
+    admit(pending, one, requestStatus(sessions, one, limits), room, now);
 
   it('are taken from the clients in turn: a flooder waits behind itself', () => {
     const pending = createPending();
@@ -53,7 +53,7 @@ describe('pending requests', () => {
     );
     expect(order).toEqual(['1.1', '2.1', '3.1', '1.2', '1.3', '1.4']);
     expect(takeRequests(pending, limits)).toEqual([]);
-    startOver(pending, 0);
+    resetForNewView(pending, 0);
     expect(takeRequests(pending, limits)).toHaveLength(6);
   });
 
@@ -128,7 +128,7 @@ describe('pending requests', () => {
     const sizes = [100_000, 100_000, 200_000];
     sizes.forEach((length, index) => {
       const one = request(index + 1, index + 1, 1, length);
-      expect(admit(pending, one, standingOf(sessions, one, limits), wide, 0)).toBe(true);
+      expect(admit(pending, one, requestStatus(sessions, one, limits), wide, 0)).toBe(true);
       expect(passOnNow(pending, one, 0)).toBe(false);
     });
     const passed = [1, 2, 3].flatMap((now) => passOn(pending, 9, now).map(({ bytes }) => bytes.length));
@@ -144,7 +144,7 @@ describe('pending requests', () => {
     expect(longestWait(pending, [untold], 70)).toBeUndefined();
     expect(longestWait(pending, [told, untold], 70)).toBe(60);
     // The primary need not have heard of what was passed on to the one before.
-    startOver(pending, 80);
+    resetForNewView(pending, 80);
     expect(longestWait(pending, [told], 90)).toBeUndefined();
   });
 });
@@ -154,7 +154,7 @@ describe('the room for pending requests', () => {
     const sessions = tableWithSessions(1);
     const pending = createPending();
     for (const one of [request(1, 2, 1), request(1, 1, 1)])
-      admit(pending, one, standingOf(sessions, one, limits), room, 0);
+      admit(pending, one, requestStatus(sessions, one, limits), room, 0);
     const open = request(1, 0, 6);
     sessions.counter = 1;
     executeOnce(sessions, open, limits, () => ({ kind: 'refused' }));

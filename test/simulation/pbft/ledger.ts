@@ -31,7 +31,7 @@ export class Ledger implements Application {
     this.#upgradesAt = upgradesAt;
   }
 
-  get isUpgraded(): boolean {
+  get allowsUnsigned(): boolean {
     return this.length >= this.#upgradesAt;
   }
 

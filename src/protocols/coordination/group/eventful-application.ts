@@ -54,7 +54,7 @@ export class EventfulApplication implements Application {
     return this.machine.format >= rowsFormat;
   }
 
-  get isUpgraded(): boolean {
+  get allowsUnsigned(): boolean {
     return this.machine.format >= rowsFormat;
   }
 

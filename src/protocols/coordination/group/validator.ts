@@ -94,7 +94,7 @@ export class Validator {
         application: this.#application,
       },
       log,
-      keeper: this.#rows,
+      checkpoints: this.#rows,
       clock,
       verifier,
       onFailed,

@@ -16,7 +16,7 @@ import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
 import type { CatchUp, Message } from '../messages.ts';
 import { type Accepted, inspect, type SignatureClaim, type ValidationContext, type Verdict } from '../validate.ts';
 import type { SignatureVerifier } from './verifier.ts';
-import { Waves } from './waves.ts';
+import { WakeBatches } from './wake-batches.ts';
 
 type NameOf = (node: NodeId) => string;
 
@@ -50,7 +50,7 @@ type Call = Extract<ClientInput, { type: 'submit' | 'read' | 'reconfigure' }>;
 interface Waiting extends ClientRequestOptions {
   readonly since: number;
   /** Returns the caller's value, or throws its error. */
-  read(outcome: CommandOutcome, asked: () => Asked): unknown;
+  read(outcome: CommandOutcome, asked: () => RequestContext): unknown;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -61,7 +61,7 @@ export class ClientDriver {
   readonly #waiting = new Map<number, Waiting>();
   /** The waiting calls by their signals. Many share one, and a listener is costly. */
   readonly #bySignal = new Map<AbortSignal, Set<number>>();
-  readonly #waves: Waves;
+  readonly #wakeBatches: WakeBatches;
   #nextId = 1;
   readonly #alarm: Alarm;
   #stopped = false;
@@ -72,7 +72,7 @@ export class ClientDriver {
   constructor(parts: ClientDriverParts) {
     this.#parts = parts;
     this.#defer = parts.defer ?? ((run) => void setImmediate(run));
-    this.#waves = new Waves(parts.clock, this.#defer);
+    this.#wakeBatches = new WakeBatches(parts.clock, this.#defer);
     this.#alarm = new Alarm(parts.clock, () => this.#feed({ type: 'wake' }));
     this.#state = createClient({
       self: parts.self,
@@ -178,7 +178,7 @@ export class ClientDriver {
   stop(): void {
     this.#stopped = true;
     this.#alarm.cancel();
-    this.#waves.runAll();
+    this.#wakeBatches.runAll();
     const error = new QuorateError(
       'STOPPED',
       'This mesh has stopped; commands that were in flight may still have run.',
@@ -189,18 +189,18 @@ export class ClientDriver {
   #ask<T>(
     input: Call,
     { signal, timeoutMs }: ClientRequestOptions,
-    read: (outcome: CommandOutcome, asked: () => Asked) => T,
+    read: (outcome: CommandOutcome, asked: () => RequestContext) => T,
   ): Promise<T> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (this.#stopped) return Promise.reject(stopped());
     return new Promise<T>((resolve, reject) => {
       this.#waiting.set(input.id, { since: this.#parts.clock.now(), signal, timeoutMs, read, resolve, reject });
-      if (signal !== undefined) this.#heed(signal, input.id);
+      if (signal !== undefined) this.#watchSignal(signal, input.id);
       this.#gather(input);
     });
   }
 
-  #heed(signal: AbortSignal, id: number): void {
+  #watchSignal(signal: AbortSignal, id: number): void {
     const ids = this.#bySignal.get(signal) ?? new Set();
     if (ids.size === 0) signal.addEventListener('abort', this.#onAbort);
     this.#bySignal.set(signal, ids.add(id));
@@ -234,7 +234,7 @@ export class ClientDriver {
     this.#flushing = true;
     this.#defer(() => {
       this.#flushing = false;
-      this.#waves.onSending(this.#parts.self, this.#state.group.validators);
+      this.#wakeBatches.onSending(this.#parts.self, this.#state.group.validators);
       // Skip the commands that were aborted meanwhile.
       const inputs = this.#gathered.splice(0).filter(({ id }) => this.#waiting.has(id));
       try {
@@ -253,14 +253,14 @@ export class ClientDriver {
     for (const effect of stepClient(this.#state, input, now)) {
       if (effect.type === 'send') this.#send(effect.to, effect.message);
       else if (effect.type === 'wake') this.#alarm.set(effect.atMs);
-      else this.#waves.add(() => this.#settle(effect.id, effect.outcome));
+      else this.#wakeBatches.add(() => this.#settle(effect.id, effect.outcome));
     }
   }
 
   #settle(id: number, outcome: CommandOutcome): void {
     const waiting = this.#take(id);
     if (waiting === undefined) return;
-    const asked = (): Asked => {
+    const asked = (): RequestContext => {
       const { nameOf, ownFailure } = this.#parts;
       return { group: this.#state.group, nameOf, failure: ownFailure?.()?.message, afterMs: waiting.timeoutMs };
     };
@@ -278,7 +278,7 @@ export class ClientDriver {
 }
 
 /** The context of a request, for error messages. */
-interface Asked {
+interface RequestContext {
   readonly group: Group;
   readonly nameOf: NameOf;
   readonly failure: string | undefined;
@@ -286,7 +286,7 @@ interface Asked {
 }
 
 /** Returns the result of a command or read, or throws an error that describes its outcome. */
-function resultOf(outcome: CommandOutcome, asked: () => Asked): Uint8Array {
+function resultOf(outcome: CommandOutcome, asked: () => RequestContext): Uint8Array {
   if (outcome.kind !== 'result') throw withoutResult(outcome, asked());
   if (outcome.result.ok) return outcome.result.value;
   const { reason } = outcome.result;
@@ -297,7 +297,7 @@ function resultOf(outcome: CommandOutcome, asked: () => Asked): Uint8Array {
   throw new QuorateError('REJECTED', 'The validators could not run this command; it changed nothing.', { reason });
 }
 
-function withoutResult(outcome: CommandOutcome, asked: Asked): QuorateError {
+function withoutResult(outcome: CommandOutcome, asked: RequestContext): QuorateError {
   const { group, nameOf, failure, afterMs } = asked;
   switch (outcome.kind) {
     case 'unsent':
@@ -331,7 +331,7 @@ function withoutResult(outcome: CommandOutcome, asked: Asked): QuorateError {
   }
 }
 
-function readingOf(outcome: CommandOutcome, context: () => Asked): Uint8Array {
+function readingOf(outcome: CommandOutcome, context: () => RequestContext): Uint8Array {
   if (outcome.kind !== 'unknown' && outcome.kind !== 'forgotten') return resultOf(outcome, context);
   const asked = context();
   const silent = outcome.kind === 'unknown' ? outcome.silent : [];
@@ -352,7 +352,7 @@ export const whoWasSilent = (ids: readonly NodeId[], nameOf: NameOf, failure?: s
       ? 'All validators are responding: raise timeoutMs.'
       : `Nothing was heard from ${ids.map(nameOf).join(', ')}: check that they are running. Run 'quorate doctor' for details.`;
 
-function missing({ group, afterMs }: Asked, silent: readonly NodeId[]): Record<string, unknown> {
+function missing({ group, afterMs }: RequestContext, silent: readonly NodeId[]): Record<string, unknown> {
   const answering = group.validators.filter((id) => !silent.includes(id));
   return { validators: group.validators, f: group.f, needed: quorumOf(group), answering, silent, afterMs };
 }

@@ -88,13 +88,13 @@ export function frameBytes(entry: Entry): number {
 const roundUp = (length: number): number => Math.ceil(length / granuleBytes) * granuleBytes;
 
 /** Number of the frame in its file, and how many were on disk before its batch. */
-export interface Place {
+export interface FramePosition {
   readonly ordinal: number;
   readonly settled: number;
 }
 
 /** Returns the parts of a frame in order, before `whiten`. */
-export function frameParts(entry: Entry, { ordinal, settled }: Place, pad: Uint8Array): Uint8Array[] {
+export function frameParts(entry: Entry, { ordinal, settled }: FramePosition, pad: Uint8Array): Uint8Array[] {
   const head = Buffer.alloc(granuleBytes);
   const body = entry.kind === 'closed' ? new Uint8Array(0) : entry.bytes;
   const padding = new Uint8Array(roundUp(body.length) - body.length);
@@ -129,7 +129,7 @@ const readUint = (source: Buffer, at: number): number =>
   source.readUInt32LE(at) + source.readUInt32LE(at + 4) * 0x1_0000_0000;
 
 /** The records of a file, or where and how it is damaged. */
-export type Found =
+export type LogContent =
   | { readonly ok: true; readonly records: LogRecord[] }
   | { readonly ok: false; readonly offset: number; readonly why: string };
 
@@ -137,23 +137,23 @@ export type Found =
  * Reads a file by the rules above. The records are views of `content`, which is changed in place. Never
  * throws, whatever the bytes are.
  */
-export function readLog(content: Uint8Array, groupId: Uint8Array): Found {
+export function readLog(content: Uint8Array, groupId: Uint8Array): LogContent {
   const aligned = content.byteOffset % 4 === 0 ? content : Uint8Array.from(content);
   const file = Buffer.from(aligned.buffer, aligned.byteOffset, aligned.length);
   const header = readHeader(file, groupId);
   return 'why' in header ? damaged(0, header.why) : readFrames(file, header);
 }
 
-const damaged = (offset: number, why: string): Found => ({ ok: false, offset, why });
+const damaged = (offset: number, why: string): LogContent => ({ ok: false, offset, why });
 
 /** Returns the group id from the first `headerBytes` bytes of a log, or undefined if they are not a valid header. */
 export function groupOfLog(start: Uint8Array): Uint8Array | undefined {
-  const header = soundHeader(Buffer.from(start.buffer, start.byteOffset, start.length));
+  const header = validHeader(Buffer.from(start.buffer, start.byteOffset, start.length));
   return 'why' in header ? undefined : header.groupId;
 }
 
 function readHeader(file: Buffer, groupId: Uint8Array): Header | { readonly why: string } {
-  const header = soundHeader(file);
+  const header = validHeader(file);
   if ('why' in header) return header;
   if (Buffer.compare(header.groupId, groupId) !== 0) {
     return { why: `it is the log of another group, ${Buffer.from(header.groupId).toString('hex')}` };
@@ -161,7 +161,7 @@ function readHeader(file: Buffer, groupId: Uint8Array): Header | { readonly why:
   return file.length >= header.length ? header : { why: `the file ends, and it had ${header.length} bytes` };
 }
 
-function soundHeader(file: Buffer): Header | { readonly why: string } {
+function validHeader(file: Buffer): Header | { readonly why: string } {
   if (file.length < headerBytes || !file.subarray(0, magic.length).equals(magic)) {
     return { why: 'it does not begin like the log of a validator' };
   }
@@ -181,7 +181,7 @@ function soundHeader(file: Buffer): Header | { readonly why: string } {
   };
 }
 
-interface Head extends Place {
+interface Head extends FramePosition {
   readonly kind: Entry['kind'];
   readonly length: number;
   readonly bodyCrc: number;
@@ -210,7 +210,7 @@ function readHead(file: Buffer, at: number, pad: Buffer): Head | undefined {
   };
 }
 
-function readFrames(file: Buffer, header: Header): Found {
+function readFrames(file: Buffer, header: Header): LogContent {
   const pad = Buffer.from(header.pad);
   const records: LogRecord[] = [];
   let at = headerBytes;

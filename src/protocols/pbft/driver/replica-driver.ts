@@ -21,7 +21,7 @@ import { behind } from '../status.ts';
 import { proposedTime } from '../timekeeping.ts';
 import { isNeeded } from '../triage.ts';
 import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
-import type { StateKeeper } from './state-keeper.ts';
+import type { CheckpointStore } from './checkpoint-store.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
@@ -29,7 +29,7 @@ export interface ReplicaDriverParts {
   readonly setup: ReplicaSetup;
   readonly log: WriteAheadLog;
   /** Needed if the application's snapshots have references. */
-  readonly keeper?: StateKeeper;
+  readonly checkpoints?: CheckpointStore;
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
   /** Sends with best effort. Peers request lost messages again. */
@@ -97,9 +97,13 @@ export class ReplicaDriver {
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE`, or what the application throws. */
   constructor(parts: ReplicaDriverParts) {
     this.#parts = parts;
-    const { keeper } = parts;
-    this.#state = restore(parts.setup, parts.log.recovered, keeper && ((reference) => keeper.isIntact(reference)));
-    keeper?.onStable(this.#state.log.low, this.#state.stable.snapshot.reference);
+    const { checkpoints } = parts;
+    this.#state = restore(
+      parts.setup,
+      parts.log.recovered,
+      checkpoints && ((reference) => checkpoints.isIntact(reference)),
+    );
+    checkpoints?.onStable(this.#state.log.low, this.#state.stable.snapshot.reference);
     parts.log.releaseRecovered();
     this.#written = parts.log.durable;
     this.#alarm = new Alarm(parts.clock, () => {
@@ -150,7 +154,7 @@ export class ReplicaDriver {
    * Reports that other nodes consider a peer down. This counts only if the peer has been silent here for longer than an
    * idle validator would be, because stale reports still arrive after a partition heals.
    */
-  doubt(peer: NodeId): void {
+  suspectIfSilent(peer: NodeId): void {
     const { peers, options } = this.#state;
     const quietMs = this.#parts.clock.now() - (peers.get(peer)?.heardAt ?? Number.NEGATIVE_INFINITY);
     if (quietMs > 1.5 * options.idleStatusMs) this.suspect(peer);
@@ -254,30 +258,31 @@ export class ReplicaDriver {
         break;
       case 'send':
       case 'event':
-        this.whenDurable(() => this.#letOut(effect));
+        this.whenDurable(() => this.#emit(effect));
         break;
       case 'wake':
         this.#alarm.set(effect.atMs);
         break;
       case 'store':
-        this.#feedAfter(this.#keeper.store(effect), () => ({ ...effect, type: 'stored' }));
+        this.#feedAfter(this.#checkpoints.store(effect), () => ({ ...effect, type: 'stored' }));
         break;
       case 'fetch': {
         this.#endFetch();
         this.#fetch = new AbortController();
         const { signal } = this.#fetch;
         const { seq, reference, from } = effect;
-        const copying = this.#keeper.fetch(effect, from, signal);
+        const copying = this.#checkpoints.fetch(effect, from, signal);
         this.#feedAfter(copying, (isComplete) => ({ type: 'fetched', seq, reference, isComplete }), signal);
         break;
       }
     }
   }
 
-  get #keeper(): StateKeeper {
-    const { keeper } = this.#parts;
-    if (keeper === undefined) throw new Error('A snapshot refers to more state, and this replica has no place for it.');
-    return keeper;
+  get #checkpoints(): CheckpointStore {
+    const { checkpoints } = this.#parts;
+    if (checkpoints === undefined)
+      throw new Error('A snapshot refers to more state, and this replica has no store for it.');
+    return checkpoints;
   }
 
   #endFetch(): void {
@@ -286,13 +291,13 @@ export class ReplicaDriver {
   }
 
   #relieve(): void {
-    const writing = this.#running ? this.#parts.keeper?.relieve() : undefined;
+    const writing = this.#running ? this.#parts.checkpoints?.relieve() : undefined;
     if (writing === undefined) return;
     this.#inputs.unshift({ type: 'congestion', isCongested: true });
     this.#feedAfter(writing, () => ({ type: 'congestion', isCongested: false }));
   }
 
-  /** Feeds the outcome of the keeper's work, unless `signal` has aborted by then. */
+  /** Feeds the outcome of the checkpoint store's work, unless `signal` has aborted by then. */
   #feedAfter<T>(work: Promise<T>, inputOf: (result: T) => Input, signal?: AbortSignal): void {
     work.then(
       (result) => {
@@ -316,11 +321,11 @@ export class ReplicaDriver {
     }
   }
 
-  #letOut(effect: Outward): void {
+  #emit(effect: Outward): void {
     if (!this.#running) return;
     if (effect.type === 'event') {
       const { event } = effect;
-      if (event.kind === 'stable') this.#parts.keeper?.onStable(event.seq, event.reference);
+      if (event.kind === 'stable') this.#parts.checkpoints?.onStable(event.seq, event.reference);
       this.#parts.onEvent(event);
       return;
     }

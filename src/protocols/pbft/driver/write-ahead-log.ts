@@ -17,12 +17,13 @@
  * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
 import { join } from 'node:path';
-import { codeOf } from '../../../base/catching.ts';
-import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { isOneOf } from '../../../base/catching.ts';
+import type { QuorateError } from '../../../base/errors.ts';
 import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
 import { DiskPace, maxBlockingBytes } from './disk-pace.ts';
+import { damagedLog, outOfDescriptors, unwritableLog } from './log-errors.ts';
 import { frameBytes, maxRecordBytes, readLog } from './log-frames.ts';
 import { LogWriter } from './log-writer.ts';
 
@@ -81,7 +82,7 @@ export async function openFileLog(
   try {
     return await openLog(await openLogFiles(directory), file, groupId, options);
   } catch (error) {
-    throw failure(file, error);
+    throw unwritableLog(file, error);
   }
 }
 
@@ -107,7 +108,8 @@ export async function openLog(
     }
     return writer;
   };
-  /** Frees the space of the second file. Its own errors are ignored, because the original error is reported. */
+  /** Frees the space of the second file. */
+  // biome-ignore lint/plugin/no-swallowed-errors: it cleans up after a failure of the disk, which is being reported.
   const discard = (): Promise<void> => files.remove(nextLogName).catch(() => undefined);
   const install = async (writer: LogWriter): Promise<void> => {
     await writer.seal();
@@ -129,39 +131,7 @@ function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogR
   const found = readLog(content, groupId);
   // Copy the records. Some are needed indefinitely, and a view would keep the whole file in memory.
   if (found.ok) return found.records.map((record) => ({ ...record, bytes: new Uint8Array(record.bytes) }));
-  const { offset, why } = found;
-  throw new QuorateError(
-    'DATA_DIR_UNUSABLE',
-    `The log of this validator, ${file}, cannot be used: at byte ${offset} ${why}. Without the log, this validator could contradict its earlier votes. Replace this validator by one with a new identity; or restore the file exactly as it was when this validator last ran, because an older copy lacks votes too.`,
-    { file, offset, reason: why },
-  );
-}
-
-const outOfDescriptors: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE']);
-
-/** After these errors the validator resumes without a restart. */
-const passing: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', ...outOfDescriptors]);
-
-const reasons: Readonly<Record<string, string>> = {
-  ENOSPC: 'the disk is full. Free some space',
-  EDQUOT: "the user's disk quota is used up. Free some space",
-  EFBIG: 'the system does not let the file grow further. Raise the limit (ulimit -f)',
-  EIO: 'the disk reported an error. Replace the disk when it does so again',
-  EMFILE: 'this process has too many files open. Raise the limit (ulimit -n)',
-  ENFILE: 'the system has too many files open. Raise its limit',
-  EACCES: 'this user may not read and write it. Change its owner or mode',
-  EPERM: 'this user may not read and write it. Change its owner or mode',
-  EROFS: 'the file system is read-only. Make it writable',
-};
-
-/** Wraps an error in `DATA_DIR_UNUSABLE` with the system's error code. Returns a `QuorateError` unchanged. */
-function failure(file: string, error: unknown): QuorateError {
-  if (error instanceof QuorateError) return error;
-  const code = codeOf(error);
-  const said = messageOf(error);
-  const why = (code === undefined ? undefined : reasons[code]) ?? said;
-  const message = `The log of this validator, ${file}, cannot be written: ${why}${passing.has(code ?? '') ? '' : ', then start again'}. All acknowledged records are in the file. This validator does not vote until then.`;
-  return new QuorateError('DATA_DIR_UNUSABLE', message, { file, code }, { cause: error });
+  throw damagedLog(file, found);
 }
 
 interface FileLogParts {
@@ -303,7 +273,7 @@ class FileLog implements WriteAheadLog {
       .then((writer) => this.#catchUp(writer))
       .catch((error: unknown) => {
         // Running out of file descriptors is not a disk failure. Keep the current log; the next checkpoint retries.
-        if (outOfDescriptors.has(codeOf(error) ?? '')) this.#compaction = undefined;
+        if (isOneOf(error, ...outOfDescriptors)) this.#compaction = undefined;
         else this.#fail(error);
       });
     this.#compaction = { missing: [], writer: undefined, finished };
@@ -337,7 +307,7 @@ class FileLog implements WriteAheadLog {
 
   #fail(cause: unknown): void {
     if (this.#failure !== undefined) return;
-    const error = failure(this.#parts.file, cause);
+    const error = unwritableLog(this.#parts.file, cause);
     this.#failure = error;
     this.#queue = [];
     void this.#parts.discard();

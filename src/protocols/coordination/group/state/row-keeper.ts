@@ -10,7 +10,7 @@ import type { Hash } from '../../../../storage/chunk-store.ts';
 import { PageCollector } from '../../../../storage/tree/page-collector.ts';
 import type { RowTree } from '../../../../storage/tree/row-tree.ts';
 import { TreeCopier } from '../../../../storage/tree/tree-copier.ts';
-import type { StateKeeper } from '../../../pbft/driver/state-keeper.ts';
+import type { CheckpointStore } from '../../../pbft/driver/checkpoint-store.ts';
 import type { Referenced } from '../../../pbft/effects.ts';
 import { beyondRepair } from './stores.ts';
 
@@ -53,7 +53,7 @@ interface Held {
   replacedAt?: number;
 }
 
-export class RowKeeper implements StateKeeper {
+export class RowKeeper implements CheckpointStore {
   readonly #parts: RowKeeperParts;
   readonly #collector: PageCollector;
   readonly #collecting: Alarm;

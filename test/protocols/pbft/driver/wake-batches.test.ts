@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import { Waves } from '../../../../src/protocols/pbft/driver/waves.ts';
+import { WakeBatches } from '../../../../src/protocols/pbft/driver/wake-batches.ts';
 
 /** Lets a crowd get ten replies. Returns the commands of each request after the last one. */
 function requestsOf(callers: number, callerMs: number, validators = ['other']) {
   let now = 0;
   const due: (() => void)[] = [];
-  const waves = new Waves({ now: () => now }, (run) => void due.push(run));
+  const batches = new WakeBatches({ now: () => now }, (run) => void due.push(run));
   const requests: number[][] = [];
   const gathered: number[] = [];
   for (let reply = 0; reply < 10; reply++) {
     requests.length = 0;
-    for (let caller = 0; caller < callers; caller++) waves.add(() => void gathered.push(caller));
+    for (let caller = 0; caller < callers; caller++) batches.add(() => void gathered.push(caller));
     while (due.length + gathered.length > 0) {
       const turn = due.splice(0);
       if (gathered.length > 0) {
         now += gathered.length * callerMs;
-        waves.onSending('self' as NodeId, validators as NodeId[]);
+        batches.onSending('self' as NodeId, validators as NodeId[]);
         requests.push(gathered.splice(0));
       }
       for (const run of turn) run();

@@ -1,27 +1,27 @@
 /**
- * Wakes the callers of a client in waves, so that client and validator work at the same time.
+ * Wakes the callers of a client in batches, so that client and validator work at the same time.
  *
- * Intuition: callers that one reply wakes submit their next commands together. So a crowd moves as one, and each side
- * is idle while the other works. If the crowd keeps this thread busy for longer than another request costs, only a part
- * of it is woken. The commands of that part leave before the next part is woken.
+ * Intuition: callers that one reply wakes submit their next commands together. So they move as one, and each side
+ * is idle while the other works. If they keep this thread busy for longer than another request costs, only some
+ * are woken. Their commands leave before the next batch is woken.
  *
  * This pays only with one validator, in another process. With several, each request costs a round among them all.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 
-/** A wave is a multiple of this many callers, so that no request is tiny. */
+/** A batch is a multiple of this many callers, so that no request is tiny. */
 const leastCallers = 32;
-/** How long a wave keeps this thread busy at least, in milliseconds. About twice what a request costs both sides. */
-const waveMs = 1;
+/** How long a batch keeps this thread busy at least, in milliseconds. About twice what a request costs both sides. */
+const batchMs = 1;
 
-export class Waves {
+export class WakeBatches {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #defer: (run: () => void) => void;
   readonly #held: (() => void)[] = [];
   #woken = 0;
   #beganAt = 0;
-  /** Moving average of the time from the start of a wave until its commands leave, for each caller. */
+  /** Moving average of the time from the start of a batch until its commands leave, for each caller. */
   #callerMs = 0;
   #size = Number.POSITIVE_INFINITY;
 
@@ -37,14 +37,14 @@ export class Waves {
     else if (this.#held.push(wake) === 1) this.#runLater();
   }
 
-  /** Ends the wave, because its commands leave. */
+  /** Ends the batch, because its commands leave. */
   onSending(self: NodeId, validators: readonly NodeId[]): void {
     if (validators.length > 1 || validators[0] === self) this.#size = Number.POSITIVE_INFINITY;
     else if (this.#woken >= leastCallers) {
-      // Callers may have waited for something else. Such a wave must not outweigh many others.
-      const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, (2 * waveMs) / leastCallers);
+      // Callers may have waited for something else. Such a batch must not outweigh many others.
+      const callerMs = Math.min((this.#clock.now() - this.#beganAt) / this.#woken, (2 * batchMs) / leastCallers);
       this.#callerMs += (callerMs - this.#callerMs) / 4;
-      this.#size = leastCallers * Math.ceil(waveMs / (leastCallers * this.#callerMs));
+      this.#size = leastCallers * Math.ceil(batchMs / (leastCallers * this.#callerMs));
     }
     this.#woken = 0;
   }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Referenced } from '../effects.ts';
 
 /** Whatever a method throws, or rejects with, stops the replica. */
-export interface StateKeeper {
+export interface CheckpointStore {
   /** Called once, for the checkpoint in the log. If this returns false, the replica fetches its state. */
   isIntact(reference: string): boolean;
   /** Resolves when this state, which the application has just computed, is on disk. */
