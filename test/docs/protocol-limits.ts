@@ -358,7 +358,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['the same, at least', 'readMs', 'isAwaited'],
     ['entries in one `journal.append`', 'maxBatchEntries'],
     ['strong ids of one node', 'maxNamesPerNode'],
-    ["lease of a node's strong ids", 'leaseMs', 'HeldName'],
+    ["lease of a node's strong ids", 'leaseMs', 'longLease'],
     ['state machines', 'maxMachines'],
     ['state of a machine without `snapshot`', 'maxPlainBytes'],
     ['result of a machine', 'maxResultBytes', 'machinesShare'],
@@ -372,6 +372,10 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['starts in one `fire`', 'maxStarts', 'restart'],
     ['replaced timings that a schedule keeps', 'maxFormer', 'SchedulesReducer'],
     ['schedules that one `deleteAll` deletes', 'maxDeleted', 'SchedulesReducer'],
+  ],
+  'docs/protocol/sessions.md': [
+    ['holdings that one command attaches, or detaches', 'maxChanges', 'SessionsReducer'],
+    ['ended holdings in an answer', 'maxEnded', 'SessionsReducer'],
   ],
   'docs/protocol/durable-streams.md': [
     ['name of a stream', 'maxStreamName'],

@@ -3,12 +3,14 @@ import * as v from 'valibot';
 import type { AgentId } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
-import { KeptLease, type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import { type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
+import type { Sent } from '../../protocols/coordination/client/ordering.ts';
+import type { KeptLease } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import { attendedSchema, holderTopic, recordLeaseMs, type Turn, withdrawnSchema } from './commands.ts';
 
-export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'clock' | 'onError'>;
+export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'sessions' | 'clock' | 'onError'>;
 
 /** A record that is held, or that is being taken or released. */
 export interface SessionMember {
@@ -32,12 +34,12 @@ export class RecordSession {
   constructor(tools: RecordTools, turn: Turn) {
     this.#tools = tools;
     this.turn = turn;
-    this.#lease = new KeptLease({
-      tools,
+    this.#lease = tools.sessions.keep({
       leaseMs: recordLeaseMs,
       lease: leaseFromNow(tools.clock, recordLeaseMs),
       what: 'the records of the agents of this node',
-      renew: (options) => this.#renew(options),
+      renewal: () => this.#renewal(),
+      onAnswer: (answer) => this.#onRenewed(answer),
       onLost: (reason) => this.end(reason),
     });
     this.#unsubscribe = tools.client.subscribe(holderTopic(tools.self), {
@@ -79,13 +81,15 @@ export class RecordSession {
     }
   }
 
-  async #renew(options: OrderingOptions): Promise<LossReason | undefined> {
-    if (this.members.size === 0) {
-      // Without a number, nothing was taken. A session that a late take opens ends with its lease.
-      if (this.#number !== undefined) await this.close('released');
-      return 'released';
-    }
-    const answer = await this.#tools.client.submit({ kind: 'states.attend', turn: this.turn }, options);
+  #renewal(): Sent | undefined {
+    if (this.members.size > 0) return { kind: 'states.attend', turn: this.turn };
+    // Without a number, nothing was taken. A session that a late take opens ends with its lease.
+    if (this.#number === undefined) this.end('released');
+    else void this.close('released');
+    return undefined;
+  }
+
+  #onRenewed(answer: Answer): LossReason | undefined {
     if (!answer.ok) return 'unknown';
     const { session, withdrawn } = parseReply(attendedSchema, answer.value);
     this.confirm(session);

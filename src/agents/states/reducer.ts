@@ -69,6 +69,7 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
   readonly name = 'states';
   readonly commands = commands;
   readonly queries = queries;
+  readonly renewal = 'states.attend';
 
   quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';

@@ -59,6 +59,7 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
   readonly name = 'streams';
   readonly commands = streamCommands;
   readonly queries = streamQueries;
+  readonly renewal = 'streams.close';
 
   quotaClassOf({ kind }: StreamCommand): QuotaClass {
     return needs[kind] ?? 'end';

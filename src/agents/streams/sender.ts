@@ -2,8 +2,10 @@
  * Group commit for all the streams of a process. A part goes at once if no command of its kind is on its way. Otherwise
  * it shares the next command with the others that came meanwhile.
  */
+
 import { stopped } from '../../base/errors.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
+import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
 
@@ -64,8 +66,8 @@ export class Sender {
   }
 
   /** Any command renews the lease. This kind is not refused when the storage is full. */
-  async renew(): Promise<void> {
-    await this.#order('close', [], writerLeaseMs / 4);
+  renewal(): Sent {
+    return this.#command('close', []);
   }
 
   stop(): void {
@@ -91,7 +93,7 @@ export class Sender {
     line.sent += 1;
     try {
       const parts = all.map((one) => one.take());
-      const answers = await this.#order(line.verb, parts, Math.max(writerLeaseMs, this.#tools.timeoutMs));
+      const answers = await this.#order(line.verb, parts);
       for (const [index, one] of all.entries()) one.resolve(answers[index] as Outcome);
     } catch (error) {
       for (const one of all) one.reject(error);
@@ -100,11 +102,17 @@ export class Sender {
     this.#flushSoon(line);
   }
 
-  async #order(verb: Verb, parts: readonly Part<Verb>[], withinMs: number): Promise<Outcome[]> {
+  #command(verb: Verb, parts: readonly Part<Verb>[]): Sent & { readonly number: number } {
+    const awaited = [...this.#awaited.keys()];
+    return { kind: `streams.${verb}`, epoch: this.#tools.epoch, number: ++this.#number, awaited, parts };
+  }
+
+  async #order(verb: Verb, parts: readonly Part<Verb>[]): Promise<Outcome[]> {
     if (this.#hasStopped) throw stopped();
-    const { client, epoch } = this.#tools;
-    const number = ++this.#number;
-    const command = { kind: `streams.${verb}`, epoch, number, awaited: [...this.#awaited.keys()], parts };
+    const { client, timeoutMs } = this.#tools;
+    const withinMs = Math.max(writerLeaseMs, timeoutMs);
+    const command = this.#command(verb, parts);
+    const { number } = command;
     const need = verb === 'write' ? 'open' : 'new';
     const sending = new AbortController();
     this.#awaited.set(number, sending);

@@ -1,15 +1,13 @@
 /** The writers and topics of one node, and the lease that they share. */
 import { stopped } from '../../base/errors.ts';
-import { every } from '../../base/runtime/clock.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
+import { type Lease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
+import { type KeptLease, longLease } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { type Part, type Stored, writerLeaseMs } from './commands.ts';
+import type { Part, Stored } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
 import { offsetOf } from './offsets.ts';
 import type { Sender } from './sender.ts';
 import { Writer } from './writer.ts';
-
-const renewMs = writerLeaseMs / 6;
 
 export class Writing {
   readonly #tools: CoordinationTools;
@@ -19,7 +17,7 @@ export class Writing {
   /** The topics that have items waiting. Handles with the same name and terms share a queue. */
   readonly #topics = new Map<string, ItemQueue<'append'>>();
   #lastWriter = 0;
-  #stopRenewing: (() => void) | undefined;
+  #lease: KeptLease | undefined;
   #hasStopped = false;
 
   constructor(tools: CoordinationTools, sender: Sender) {
@@ -33,11 +31,11 @@ export class Writing {
     const part = { name, writer: ++this.#lastWriter };
     const writer = new Writer<T>({ sender: this.#sender, backlog: this.#backlog, part, signal });
     this.#writers.add(writer);
-    this.#stopRenewing ??= every(this.#tools.clock, renewMs, () => void this.#renew());
+    this.#lease ??= this.#keep(this.#newLease());
     void writer.left.then(() => {
       if (!this.#writers.delete(writer) || this.#writers.size > 0) return;
-      this.#stopRenewing?.();
-      this.#stopRenewing = undefined;
+      this.#lease?.end();
+      this.#lease = undefined;
     });
     await writer.open(terms);
     return writer;
@@ -60,17 +58,28 @@ export class Writing {
   /** Takes no more, and interrupts the open streams. The promises settle when what was taken is stored. */
   stop(): Promise<unknown>[] {
     this.#hasStopped = true;
-    this.#stopRenewing?.();
+    this.#lease?.end();
     for (const writer of this.#writers) writer.abort(stopped());
     const appended = [...this.#topics.values()].flatMap(({ stored }) => stored ?? []);
     return [...[...this.#writers].map(({ left }) => left), ...appended];
   }
 
-  async #renew(): Promise<void> {
-    try {
-      await this.#sender.renew();
-    } catch (error) {
-      if (!isExpected(error)) this.#tools.onError(error, 'renewing the lease of streams');
-    }
+  #newLease(): Lease {
+    return leaseFromNow(this.#tools.clock, longLease.leaseMs - longLease.marginMs);
+  }
+
+  /** Only the validators interrupt a stream. So a lease that has ended here is renewed all the same, and at once. */
+  #keep(lease: Lease): KeptLease {
+    return this.#tools.sessions.keep({
+      ...longLease,
+      lease,
+      what: 'the lease of streams',
+      renewal: () => this.#sender.renewal(),
+      // It is refused only if a later command has overtaken it, which renewed the lease too.
+      onAnswer: () => undefined,
+      onLost: (reason) => {
+        if (reason !== 'stopped') this.#lease = this.#keep({ ...this.#newLease(), beganAt: Number.NEGATIVE_INFINITY });
+      },
+    });
   }
 }

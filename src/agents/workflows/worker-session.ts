@@ -1,11 +1,15 @@
 /** The lease under which a node executes runs. Each renewal tells the validators what the node defines. */
+
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
-import { pause } from '../../base/runtime/clock.ts';
+import { delay } from '../../base/runtime/clock.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
-import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import { leaseFromNow } from '../../protocols/coordination/client/lease.ts';
+import type { OrderingOptions, Sent } from '../../protocols/coordination/client/ordering.ts';
+import type { KeptLease } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import type { Definition } from './definitions.ts';
 import { firstTurn, forEver, maxNodeName } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
@@ -29,6 +33,8 @@ export class WorkerSession {
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #lease: KeptLease | undefined;
+  /** The spare slots of each definition, as last announced. */
+  #offered: readonly number[] = [];
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
@@ -46,8 +52,14 @@ export class WorkerSession {
 
   /** Tells the validators what this node serves now. Never rejects: on failure, the next renewal does it. */
   async announce(options: OrderingOptions = { signal: this.#parts.stopping }): Promise<void> {
-    if (this.hasBegun) await this.#attend(options).catch(() => undefined);
+    if (this.hasBegun) await this.#attend(options).catch((error: unknown) => this.#report(error));
     else void this.#serve();
+  }
+
+  /** Call it when steps begin to wait for slots. Other nodes must not hand runs to slots that are no longer spare. */
+  withdrawOffers(): void {
+    const served = this.#parts.served();
+    if (served.some(({ slots }, at) => slots.hasWaiters && (this.#offered[at] ?? 0) > 0)) void this.announce();
   }
 
   /** Gives up all runs, and acquires a new lease. */
@@ -77,30 +89,38 @@ export class WorkerSession {
         { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true },
       );
       if (signal.aborted) return;
-      this.#lease = new KeptLease({
-        tools,
+      this.#lease = tools.sessions.keep({
         leaseMs,
         lease,
         what: 'the workflows of this node',
-        renew: async (within) => void (await this.#attend(within)),
+        renewal: () => this.#heartbeat(),
+        onAnswer: (answer) => this.#onAnswer(answer),
         onLost: () => this.restart(),
       });
       onBegin();
     } catch (error) {
-      if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
-      tools.onError(error, 'taking runs of workflows');
+      if (isQuorateError(error, 'STOPPED')) return;
+      this.#report(error);
       // The validators rejected the announcement. They may have space later.
-      await pause(clock, refusedMs, signal).then(
-        () => void this.#serve(),
-        () => undefined,
-      );
+      await delay(clock, refusedMs, signal);
+      if (!signal.aborted) void this.#serve();
     }
   }
 
+  #report(error: unknown): void {
+    const { stopping, tools } = this.#parts;
+    if (!stopping.aborted && !isExpected(error)) tools.onError(error, 'taking runs of workflows');
+  }
+
   async #attend(options: OrderingOptions): Promise<void> {
-    const { client, clock, epoch, nameOf, self } = this.#parts.tools;
+    this.#onAnswer(await this.#parts.tools.client.submit(this.#heartbeat(), options));
+  }
+
+  #heartbeat(): Sent {
+    const { epoch, nameOf, self } = this.#parts.tools;
     const served = this.#parts.served();
-    const command = {
+    this.#offered = served.map(({ slots }) => slots.spare);
+    return {
       kind: 'journal.attend',
       session: [epoch, firstTurn + this.#turn],
       leaseMs,
@@ -108,9 +128,11 @@ export class WorkerSession {
         keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],
       ),
       name: nameOf(self).slice(0, maxNodeName),
-      spare: served.map(({ slots }) => slots.spare),
+      spare: this.#offered,
     };
-    const answer = await client.submit(command, options);
-    this.#agreed = { time: parseReply(v.number(), accepted(answer)), heardAt: clock.now() };
+  }
+
+  #onAnswer(answer: Answer): undefined {
+    this.#agreed = { time: parseReply(v.number(), accepted(answer)), heardAt: this.#parts.tools.clock.now() };
   }
 }

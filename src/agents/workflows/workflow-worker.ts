@@ -66,7 +66,11 @@ export class WorkflowWorker {
       runsOf: (definition) => this.#runsOf(definition).filter(({ execution }) => !this.#handOvers.has(execution)),
       handOver: (execution, to) => void this.#handOver(execution, to),
     });
-    const watcher = { now: () => tools.clock.now(), onFirstWaiter: () => spreading.wake() };
+    const onFirstWaiter = (): void => {
+      this.#session.withdrawOffers();
+      spreading.wake();
+    };
+    const watcher = { now: () => tools.clock.now(), onFirstWaiter };
     this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
     this.#session = new WorkerSession({
       tools,

@@ -119,7 +119,7 @@ export class MemoryGrantReducer implements Reducer<GrantCommand, GrantQuery> {
         defer: () => undefined,
         commit: () => undefined,
         endingOf: this.#endings.get,
-        addEnding: (node, id, how) => this.#endings.add(keyOf({ node, id }), node, how, context.time),
+        addEnding: ({ node, id }, how) => this.#endings.add(keyOf({ node, id }), node, how, context.time),
         setDeadline: (grant, at) => context.schedule(keyOf(grant), at),
         checkCount: (name, { grants }) => {
           if (grants >= maxGrantsPerNode) return tooMany('grants-per-node', maxGrantsPerNode, { name });

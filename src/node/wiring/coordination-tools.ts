@@ -1,7 +1,9 @@
 /** Helpers for coordination in a single process (local-coordination.ts) and in a cluster (coordination.ts). */
+
 import { isQuorateError } from '../../base/errors.ts';
 import { type ClientParts, CommandClient } from '../../protocols/coordination/client/client.ts';
 import type { Ordering } from '../../protocols/coordination/client/ordering.ts';
+import { Sessions } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
@@ -29,6 +31,7 @@ export function toolsFor<Custom>(
     epoch,
     zone: options.zone,
     client,
+    sessions: new Sessions({ client, clock, rng, onError }),
     clock,
     rng,
     suspects,

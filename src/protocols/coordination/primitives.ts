@@ -73,6 +73,7 @@ export function coordinationOver(
     async stop() {
       storage.stop();
       await Promise.all(clients.map((client) => client.stop?.()));
+      tools.sessions.stop();
       tools.client.stop();
     },
   };

@@ -2,6 +2,7 @@
  * What handles are made with, over one machine in this process: for one node (`LocalOrdering`), or for several that share the order
  * and whose connections fail when a test says so. Time stands still until a test moves it.
  */
+
 import { createHash } from 'node:crypto';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
@@ -12,9 +13,10 @@ import { statementBytes } from '../../../src/protocols/coordination/certificates
 import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
 import { LocalOrdering } from '../../../src/protocols/coordination/client/local-ordering.ts';
 import type { Ordering, Topics } from '../../../src/protocols/coordination/client/ordering.ts';
+import { Sessions } from '../../../src/protocols/coordination/client/session.ts';
 import { Suspects } from '../../../src/protocols/coordination/client/suspects.ts';
 import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
-import type { Reducers } from '../../../src/protocols/coordination/machine/machine.ts';
+import type { MachineStorage, Reducers } from '../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine, tickCommand } from '../../../src/protocols/coordination/machine/machine.ts';
 import { LocalValues } from '../../../src/protocols/coordination/values/local-values.ts';
 
@@ -91,13 +93,15 @@ export interface TestTools extends CoordinationTools {
 
 export function toolsOver(ordering: Ordering, identity: Identity, clock: Clock, zone = 'test'): TestTools {
   const common = { clock, rng: seededRng(++seeds), timeoutMs: 5_000 };
+  const client = new CommandClient({ ...common, ordering });
   return {
     ...common,
     ordering,
     self: identity.id,
     epoch: seeds,
     zone,
-    client: new CommandClient({ ...common, ordering }),
+    client,
+    sessions: new Sessions({ ...common, client, onError: rethrow }),
     suspects: new Suspects(clock),
     locate: () => undefined,
     nameOf: String,
@@ -137,9 +141,9 @@ export class SharedOrder {
   #time = 0;
   #values: LocalValues | undefined;
 
-  constructor(reducers: Reducers, clock = new ManualClock(), maxBytes?: number) {
+  constructor(reducers: Reducers, clock = new ManualClock(), maxBytes?: number, storage?: MachineStorage) {
     this.clock = clock;
-    this.machine = new CoordinationMachine(reducers, maxBytes);
+    this.machine = new CoordinationMachine(reducers, maxBytes, storage);
   }
 
   node(identity: Identity = createIdentity()): TestTools {

@@ -67,6 +67,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   readonly name = 'journal';
   readonly commands = journalCommands;
   readonly queries = journalQueries;
+  readonly renewal = 'journal.attend';
 
   quotaClassOf(command: JournalCommand): QuotaClass {
     switch (command.kind) {

@@ -15,6 +15,15 @@ export interface Refusal {
   readonly data: ErrorData;
 }
 
+/** Reads an answer as the machine lists it: its value alone, or a code and data. */
+export function answerIn(listed: unknown): Answer {
+  const parts: readonly Value[] = Array.isArray(listed) ? listed : [];
+  if (parts.length === 1) return { ok: true, value: parts[0] };
+  const [code, data] = parts;
+  if (typeof code !== 'string' || typeof data !== 'object' || data === null) throw otherVersion();
+  return { ok: false, code: code as ErrorCode, data: data as { readonly [key: string]: Value } };
+}
+
 /** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
 export function unwrap(answer: Answer, messages: ErrorMessages = {}, wording: Wording = {}): Value {
   if (answer.ok) return answer.value;

@@ -3,7 +3,7 @@
 import type * as v from 'valibot';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
-import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
@@ -13,7 +13,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
-import { decodeStored, otherVersion, parseReply, unwrap } from './answers.ts';
+import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import { FormatGate, type FormatGateParts } from './format-gate.ts';
 import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
@@ -393,9 +393,5 @@ export class CommandClient {
 
 function decodeAnswer(bytes: Uint8Array): Answer {
   const decoded = decodePayload(bytes);
-  const parts = decoded.ok && Array.isArray(decoded.value) ? (decoded.value as readonly Value[]) : [];
-  if (parts.length === 1) return { ok: true, value: parts[0] };
-  const [code, data] = parts;
-  if (typeof code !== 'string' || typeof data !== 'object' || data === null) throw otherVersion();
-  return { ok: false, code: code as ErrorCode, data: data as { readonly [key: string]: Value } };
+  return answerIn(decoded.ok ? decoded.value : undefined);
 }

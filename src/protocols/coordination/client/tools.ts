@@ -6,6 +6,7 @@ import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import type { CommandClient } from './client.ts';
+import type { Sessions } from './session.ts';
 import type { Suspects } from './suspects.ts';
 
 /** An agent as the local registry has it: its whole record, or at least its location. */
@@ -20,6 +21,7 @@ export interface CoordinationTools {
   readonly epoch: number;
   readonly zone: string;
   readonly client: CommandClient;
+  readonly sessions: Sessions;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly suspects: Suspects;

@@ -13,6 +13,10 @@ export const maxValueBytes = 32 * 1024;
 export const maxNameLength = 256;
 /** The most objects of one kind (counters, maps, open proposals …), unless a reducer sets its own limit. */
 export const maxThings = 100_000;
+/** A shorter lease could expire from ordinary scheduler jitter. */
+export const minLeaseMs = 100;
+/** The longest time that an unresponsive node can keep what it holds. */
+export const maxLeaseMs = 3_600_000;
 /** The most buffered events. Older ones are dropped, and their subscribers read the state again. */
 export const maxUndeliveredEvents = 10_000;
 

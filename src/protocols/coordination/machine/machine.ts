@@ -8,6 +8,7 @@
  * - Tokens and revisions only increase.
  * - `snapshot` and `restore` are exact inverses, given the pages of the rows.
  */
+
 import * as v from 'valibot';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
@@ -24,6 +25,7 @@ import { RowMachine } from './row-machine.ts';
 import type { AnyRowReducer, Converter } from './row-reducer.ts';
 import { noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
+import { type RenewSession, renewSession } from './sessions.ts';
 import { node, schemaFor, whole } from './shapes.ts';
 import { memoryFormat, newestFormat, readSnapshot, rowsFormat } from './snapshot.ts';
 import type { MachineValues } from './value-counts.ts';
@@ -206,11 +208,28 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'tick') return done();
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
+    return this.#apply(parsed, client, command.length);
+  }
+
+  #apply(parsed: Parsed, client: NodeId, bytes: number): Answer {
     const reducer = this.#reducer(parsed);
     const checked = reducer && valid(reducer.commands, parsed);
     if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
+    if (reducer.name === 'sessions') return this.#renewSession(checked as RenewSession, client);
     if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
-    return this.#memory.apply(reducer, checked, client, command.length);
+    return this.#memory.apply(reducer, checked, client, bytes);
+  }
+
+  #renewSession(command: RenewSession, client: NodeId): Answer {
+    return renewSession(command, {
+      renew: (renewal, isAttached) => {
+        const parsed = routed(renewal.kind, renewal);
+        const reducer = this.#reducer(parsed);
+        const fits = reducer?.renewal === renewal.kind && (!isAttached || 'leases' in reducer);
+        return fits ? this.#apply(parsed, client, 0) : invalid(parsed);
+      },
+      apply: (rest) => this.#rows.apply('sessions', rest, client),
+    });
   }
 
   #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {
@@ -269,7 +288,10 @@ function parse(bytes: Uint8Array): Parsed | undefined {
   const decoded = bytes.length <= maxCommandBytes ? decodePayload(bytes) : undefined;
   const value = decoded?.ok ? decoded.value : undefined;
   const kind = (value as { kind?: unknown } | null | undefined)?.kind;
-  if (typeof kind !== 'string') return undefined;
+  return typeof kind === 'string' ? routed(kind, value) : undefined;
+}
+
+function routed(kind: string, value: Value): Parsed {
   const dot = kind.indexOf('.');
   return { kind, reducer: dot < 0 ? kind : kind.slice(0, dot), value };
 }

@@ -24,6 +24,8 @@ export interface Reducer<Command extends { kind: string } = never, Query extends
   readonly countsBytes?: true;
   /** The part of its share that the reducer keeps in reserve, beyond `maxBytes`. Default 0. */
   readonly spareBytes?: number;
+  /** The kind of the command that renews a lease here. A session may carry it (`sessions.ts`). */
+  readonly renewal?: Command['kind'];
   apply(command: Command, context: CommandContext): Answer;
   query(query: Query): Answer;
   expire?(key: string, context: Context): void;

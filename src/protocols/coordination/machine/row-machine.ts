@@ -1,4 +1,5 @@
 /** Runs the reducers that work on rows. Each command or deadline is a transaction, and a command must fit the quota. */
+
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
@@ -10,6 +11,7 @@ import { RowDeadlines } from './row-deadlines.ts';
 import type { AnyRowReducer, RowCommandContext, RowContext } from './row-reducer.ts';
 import { RowStore } from './row-store.ts';
 import type { Sequencer } from './sequencer.ts';
+import { SessionsReducer } from './sessions.ts';
 import { schemaFor } from './shapes.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
 import { ValuesReducer } from './values-reducer.ts';
@@ -49,8 +51,10 @@ export class RowMachine {
   /** Without reducers, it answers nothing, as in format 5. */
   use(reducers: readonly AnyRowReducer[]): void {
     this.reducers = reducers;
-    const own: AnyRowReducer[] = reducers.length === 0 ? [] : [this.#values, new StorageReducer(this.store.totals)];
-    const all = [...reducers, ...own].sort((a, b) => (a.name < b.name ? -1 : 1));
+    const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
+    const own = [this.#values, new StorageReducer(this.store.totals), sessions];
+    const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
+    all.sort((a, b) => (a.name < b.name ? -1 : 1));
     this.#reducers = new Map(all.map((reducer) => [reducer.name, [reducer, this.#contextOf(reducer.name)]]));
     this.#deadlines.reread();
     this.#budget.seq = -1;

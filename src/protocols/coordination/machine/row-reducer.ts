@@ -48,6 +48,13 @@ export interface RowCommandContext extends RowContext {
   waiveQuota(): void;
 }
 
+export interface Leases<Command> {
+  /** Sets the lease that this command has just renewed to `onSession`. Returns a key that is unique for its holder. */
+  attach(renewal: Command, context: RowCommandContext): string;
+  /** Lets the lease of an attached holding of `context.client` end at `until`. */
+  detach(key: string, until: number, context: RowCommandContext): void;
+}
+
 /**
  * Must be deterministic, and keep all of its state in rows. A command that is refused or throws leaves no trace: the
  * machine takes back its rows, deadlines, tokens and events. So a reducer may write first, and need not count bytes.
@@ -62,6 +69,10 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   readonly queries: v.GenericSchema<unknown, Query>;
   /** Returns the first format that knows this request with all its fields. Earlier ones refuse it as malformed. */
   since?(request: Command | Query): number;
+  /** The kind of the command that renews a lease here. A session may carry it (`sessions.ts`). */
+  readonly renewal?: Command['kind'];
+  /** Lets sessions attach the holdings, where a process may have many. */
+  readonly leases?: Leases<Command>;
   quotaClassOf(command: Command): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: RowReader): Answer;

@@ -1,15 +1,12 @@
 /** Agreements put in order by four validators over the simulated network, with a node that is a client only. */
 import { expect, test } from 'vitest';
-import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
-import { CommandClient } from '../../../../src/protocols/coordination/client/client.ts';
-import { Suspects } from '../../../../src/protocols/coordination/client/suspects.ts';
 import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import type { Agreed, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
 import { type GroupNode, GroupWorld } from '../../coordination/group/group-world.ts';
-import { rethrow } from '../../coordination/local-tools.ts';
+import { rethrow, toolsOver } from '../../coordination/local-tools.ts';
 
 const definition = { version: 1, digest: 'd' };
 
@@ -20,24 +17,11 @@ class Agreeing {
   readonly #hlc: HybridClock;
 
   constructor(node: GroupNode) {
-    const { id, identity, network, ordering } = node;
+    const { identity, network, ordering } = node;
     const { clock } = network;
     this.node = node;
     this.#hlc = new HybridClock(() => clock.wallNow());
-    const coordination = atomsOver({
-      self: id,
-      epoch: 1,
-      zone: 'test',
-      client: new CommandClient({ ordering, clock, rng: seededRng(1), timeoutMs: 10_000 }),
-      clock,
-      rng: seededRng(1),
-      timeoutMs: 10_000,
-      suspects: new Suspects(clock),
-      nameOf: String,
-      locate: () => undefined,
-      sign: (bytes) => identity.sign(bytes),
-      onError: rethrow,
-    });
+    const coordination = atomsOver({ ...toolsOver(ordering, identity, clock), epoch: 1, timeoutMs: 10_000 });
     this.agreements = new MapAgreements({ coordination, clock, hlc: this.#hlc, onError: rethrow });
     this.agreements.follow('v', {
       accepts: ({ value }) => typeof value === 'number',

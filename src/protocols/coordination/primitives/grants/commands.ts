@@ -1,12 +1,10 @@
 /** The commands, queries and answers of the grant reducer. */
+
 import * as v from 'valibot';
+import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
 import { bytes, name, knownNode as node, whole } from '../../machine/shapes.ts';
 import { maxClaimBytes } from './path-set.ts';
 
-/** A shorter lease could expire from ordinary scheduler jitter. */
-export const minLeaseMs = 100;
-/** The longest time that an unresponsive node can keep a grant. */
-export const maxLeaseMs = 3_600_000;
 /** The longest time that a waiter stays queued without repeating its request. */
 export const maxWaitMs = 60_000;
 export const maxPermits = 1_000_000;

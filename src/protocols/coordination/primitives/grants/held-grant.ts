@@ -7,8 +7,8 @@ import { isQuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
 import { isRetryable } from '../../client/client.ts';
-import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
+import { grantLost, type Lease, type LossReason } from '../../client/lease.ts';
+import type { KeptLease } from '../../client/session.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Leadership, Permit } from './grants.ts';
 
@@ -42,13 +42,13 @@ export class HeldGrant implements Permit, Leadership {
     this.token = parts.token;
     this.count = parts.count;
     this.value = parts.value;
-    const { tools, leaseMs, lease } = parts;
-    this.#lease = new KeptLease({
-      tools,
+    const { tools, id, token, leaseMs, lease } = parts;
+    this.#lease = tools.sessions.keep({
       leaseMs,
       lease,
       what: `'${parts.name}'`,
-      renew: (options) => this.#renew(options),
+      attaches: true,
+      renewal: () => ({ kind: 'grant.renew', id, token }),
       onLost: (reason) => this.#lose(reason),
     });
   }
@@ -85,13 +85,6 @@ export class HeldGrant implements Permit, Leadership {
     return this.release();
   }
 
-  async #renew(options: OrderingOptions): Promise<LossReason | undefined> {
-    const { tools, id, token } = this.#parts;
-    const answer = await tools.client.submit({ kind: 'grant.renew', id, token }, options);
-    if (answer.ok) return undefined;
-    return isLossReason(answer.data['reason']) ? answer.data['reason'] : 'unknown';
-  }
-
   #lose(reason: LossReason): void {
     this.#end(reason);
     // The validators may keep the grant a little longer. The caller need not wait for that.
@@ -109,7 +102,7 @@ export class HeldGrant implements Permit, Leadership {
   async #giveBack(): Promise<void> {
     const { tools, id, token, leaseMs } = this.#parts;
     const { client, clock } = tools;
-    // A renewal with an unknown outcome may have been ordered just now. No further renewal is sent.
+    // A renewal with an unknown outcome may have been ordered just now. The next one detaches the grant.
     const runsOutAt = clock.now() + leaseMs * 1.1;
     try {
       // A refusal means that the grant has already ended.

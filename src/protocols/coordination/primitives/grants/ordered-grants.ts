@@ -9,8 +9,9 @@ import { parseReply } from '../../client/answers.ts';
 import { checkNames, encodedWithin, givenName, readArguments, waitingOptions } from '../../client/arguments.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
+import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
 import { Acquisition, type Wanted } from './acquisition.ts';
-import { grantsPage, inspection, maxLeaderValueBytes, maxLeaseMs, maxPermits, minLeaseMs } from './commands.ts';
+import { grantsPage, inspection, maxLeaderValueBytes, maxPermits } from './commands.ts';
 import { orderedElection } from './election.ts';
 import { grantError } from './grant-errors.ts';
 import type {

@@ -83,8 +83,9 @@ export class GrantQueries {
     const resource = this.#store.resource(name);
     if (resource === undefined || resource.sort === 'claim') return undefined;
     const { sort, permits, used, waiting } = resource;
-    const holders = Array.from(this.#store.holders(name).take(most), ({ node, token, count, until }) => {
-      return { node, token, count, leaseEndsAt: until };
+    const holders = Array.from(this.#store.holders(name).take(most), (grant) => {
+      const { node, token, count } = grant;
+      return { node, token, count, leaseEndsAt: this.#store.leaseEndOf(grant) };
     });
     const waiters = Array.from(this.#store.waiters(name).take(most), ({ node, count, until }) => {
       return { node, count, waitsUntil: until };

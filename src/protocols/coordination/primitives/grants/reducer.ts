@@ -1,8 +1,17 @@
 /** Runs the rules of grants (`rules.ts`) on the machine's rows, deadlines and quota. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Answer } from '../../machine/context.ts';
-import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
+import type {
+  Leases,
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReducer,
+} from '../../machine/row-reducer.ts';
 import type { RowReader } from '../../machine/rows.ts';
+import { endHolding, onSession } from '../../machine/sessions.ts';
 import { type GrantCommand, type GrantQuery, grantCommands, grantQueries } from './commands.ts';
 import { addEnding, endingOf, expireEndings } from './endings.ts';
 import { GrantQueries } from './queries.ts';
@@ -25,6 +34,14 @@ export class GrantReducer implements RowReducer<GrantCommand, GrantQuery> {
   readonly name = 'grant';
   readonly commands = grantCommands;
   readonly queries = grantQueries;
+  readonly renewal = 'grant.renew';
+  readonly leases: Leases<GrantCommand> = {
+    attach: ({ id }, context) => {
+      setLease(id, onSession, context);
+      return id;
+    },
+    detach: setLease,
+  };
 
   quotaClassOf({ kind }: GrantCommand): QuotaClass {
     return kind === 'grant.acquire' ? 'new' : 'end';
@@ -61,13 +78,23 @@ export function setDeadline(context: RowContext, grant: Grant, at: number | unde
   if (at !== undefined) context.schedule({ at, key, kind: 'timer' }, payerOf(grant.node));
 }
 
+function setLease(id: string, until: number, context: RowCommandContext): void {
+  const store = new GrantStore(context.rows);
+  const grant = store.grant(context.client, id) as Grant;
+  setDeadline(context, grant, until);
+  store.save({ ...grant, until });
+}
+
 function rulesFor(context: RowContext & Partial<RowCommandContext>, store = new GrantStore(context.rows)): GrantRules {
   const { rows, time } = context;
   const host: GrantHost = {
     unconfirmedLeaseMs,
     batchSize,
     endingOf: (node, id) => endingOf(rows, node, id, time),
-    addEnding: (node, id, how) => addEnding(context, node, id, how, time),
+    addEnding: ({ node, id, until }, how) => {
+      if (until === onSession) endHolding(context, ['grant', node, id], how);
+      addEnding(context, node, id, how, time);
+    },
     setDeadline: (grant, at) => setDeadline(context, grant, at),
     defer: (work, node) =>
       context.schedule({ at: Math.floor(time), key: JSON.stringify(work), kind: 'timer' }, payerOf(node)),

@@ -52,7 +52,7 @@ export interface GrantHost {
   /** About the most grants that one call ends or promotes. */
   readonly batchSize: number;
   readonly endingOf: EndingOf;
-  addEnding(node: NodeId, id: string, how: Ending): void;
+  addEnding(grant: Pick<Grant, 'node' | 'id' | 'until'>, how: Ending): void;
   /** Has `expire` called for this grant at that time, or never. `grant.until` is the deadline so far, or 0. */
   setDeadline(grant: Grant, at: number | undefined): void;
   /** Has `resume` called soon. */
@@ -219,7 +219,7 @@ export class GrantRules {
   #onWithdraw(node: NodeId, id: string): Answer {
     const grant = this.#store.grant(node, id);
     if (grant !== undefined) this.end(grant, 'withdrawn');
-    else if (this.#host.endingOf(node, id) === undefined) this.#host.addEnding(node, id, 'withdrawn');
+    else if (this.#host.endingOf(node, id) === undefined) this.#host.addEnding({ node, id, until: 0 }, 'withdrawn');
     return done();
   }
 
@@ -294,7 +294,7 @@ export class GrantRules {
     this.#changed += 1;
     this.#host.setDeadline(grant, undefined);
     this.#store.remove(grant, resource);
-    this.#host.addEnding(node, id, how);
+    this.#host.addEnding(grant, how);
     if (how === 'expired') this.#emit(name, { type: 'expired', node, id });
   }
 

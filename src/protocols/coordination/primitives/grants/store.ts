@@ -1,6 +1,8 @@
 /** The rows of the grant reducer: grants, the queue of each resource, an index of paths, and their sums. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Payer, type RowReader, type Rows, table } from '../../machine/rows.ts';
+import { onSession, sessionEndOf } from '../../machine/sessions.ts';
 import type { AcquireCommand } from './commands.ts';
 import { type PathSet, pathSetOf } from './path-set.ts';
 
@@ -118,6 +120,11 @@ export class GrantReader {
     const resource = { name, sort, permits, used, waiting, lastPosition, patternSize };
     this.resources.set(name, resource);
     return resource;
+  }
+
+  /** Returns when the lease of a held grant ends unless it is renewed. */
+  leaseEndOf({ node, id, until }: Grant): number {
+    return until === onSession ? (sessionEndOf(this.#rows, ['grant', node, id]) as number) : until;
   }
 
   usage(node: NodeId): NodeUsage {

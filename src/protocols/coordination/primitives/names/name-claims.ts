@@ -14,17 +14,13 @@ import type { Certificate } from '../../certificates/certificate.ts';
 import { parseReply } from '../../client/answers.ts';
 import { checkNames } from '../../client/arguments.ts';
 import { isExpected } from '../../client/client.ts';
-import { grantLost, KeptLease, type LossReason, leaseFromNow } from '../../client/lease.ts';
-import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import { grantLost, type LossReason, leaseFromNow } from '../../client/lease.ts';
+import type { OrderingOptions, ReadOptions, Sent } from '../../client/ordering.ts';
+import { type KeptLease, longLease } from '../../client/session.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { integer, knownNode } from '../../machine/shapes.ts';
 import { accepted } from './refusals.ts';
-
-/** The lease of a node's names, in milliseconds. A guess: longer than a restart takes. */
-const leaseMs = 30_000;
-/** A malicious primary can advance agreed time by `maxClockSkewMs`, so this node's lease ends that much earlier. */
-const usableMs = leaseMs - 5_000;
 
 interface Session {
   readonly number: number;
@@ -170,17 +166,18 @@ export class NameClaims {
     if (this.#session !== undefined) return this.#session.number;
     const tools = this.#tools;
     const nonce = this.#nonce;
-    const lease = leaseFromNow(tools.clock, usableMs);
+    const { leaseMs, marginMs } = longLease;
+    const lease = leaseFromNow(tools.clock, leaseMs - marginMs);
     const answer = await tools.client.submit({ kind: 'names.open', nonce, leaseMs }, options);
     this.#requireRunning();
     const session = parseReply(integer, accepted(answer));
     if (this.#session === undefined && nonce === this.#nonce) {
-      const kept = new KeptLease({
-        tools,
+      const kept = tools.sessions.keep({
+        ...longLease,
         lease,
-        leaseMs: usableMs,
         what: 'the names of this node',
-        renew: (within) => this.#renew(session, within),
+        renewal: () => this.#renewal(session),
+        onAnswer: (renewed) => this.#onRenewed(session, renewed),
         onLost: (reason) => this.#lose(reason),
       });
       this.#session = { number: session, lease: kept };
@@ -206,13 +203,14 @@ export class NameClaims {
     if (this.#stopping.signal.aborted) throw stopped();
   }
 
-  async #renew(session: number, options: OrderingOptions): Promise<LossReason | undefined> {
-    if (this.#held.size === 0 && this.#open.size === 0) {
-      this.#lose('released');
-      await this.#close(session);
-      return undefined;
-    }
-    const answer = await this.#tools.client.submit({ kind: 'names.renew', session, epoch: this.#tools.epoch }, options);
+  #renewal(session: number): Sent | undefined {
+    if (this.#held.size + this.#open.size > 0) return { kind: 'names.renew', session, epoch: this.#tools.epoch };
+    this.#lose('released');
+    void this.#close(session);
+    return undefined;
+  }
+
+  #onRenewed(session: number, answer: Answer): LossReason | undefined {
     if (!answer.ok) return 'unknown';
     if (answer.value !== this.#held.size && this.#open.size === 0) void this.#reconcile(session);
     return undefined;

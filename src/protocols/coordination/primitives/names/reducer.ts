@@ -12,10 +12,9 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
-import { maxThings } from '../../machine/limits.ts';
+import { maxLeaseMs, maxThings, minLeaseMs } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { name as id, knownNode, whole } from '../../machine/shapes.ts';
-import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 import { refused, tooMany } from './refusals.ts';
 
 /** The most names per node; equal to the default of `registry.maxAgentsPerNode`. */
@@ -91,6 +90,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly maxStateBytes = 8 << 20;
   readonly commands = nameCommand;
   readonly queries = nameQuery;
+  readonly renewal = 'names.renew';
   readonly #sessions = new Map<number, Session>();
   readonly #ofNode = new Map<NodeId, Session>();
   readonly #grants = new Map<string, Grant>();

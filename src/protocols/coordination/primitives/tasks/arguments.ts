@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { functionOf, numberFrom, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { givenName, orderingOptions, readOptions, waitingOptions } from '../../client/arguments.ts';
-import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
+import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
 import { endedStates, maxKeepMs, maxRate, minRate, taskStates } from './commands.ts';
 
 export const takeArguments = v.object({

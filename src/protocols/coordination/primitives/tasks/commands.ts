@@ -5,8 +5,8 @@ import { decodePayload } from '../../../../base/encoding/payload.ts';
 import { decodeInert } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
+import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
 import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
-import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 
 /** Maximum encoded size of a progress note or of an answer to a question. */
 export const maxNoteBytes = 4_096;

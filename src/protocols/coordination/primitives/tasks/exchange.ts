@@ -1,8 +1,10 @@
 /** One command for a busy worker: it finishes the tasks that have ended, and takes others for their slots. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import type { RowReader } from '../../machine/rows.ts';
+import { renewed } from '../../machine/sessions.ts';
 import type { CommandOf, Holder, TakenTask } from './commands.ts';
 import { applyAsHolder } from './holding.ts';
 import type { TaskStore } from './store.ts';
@@ -57,7 +59,8 @@ function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: numb
       task = taskFor(store, queue, criteria, holder);
     if (task === undefined) break;
     store.steps -= (criteria.length >> 2) + Number(task.group !== undefined);
-    if (isRepeated) store.update(task, { holder: holderFor(task, holder), dueAt: context.time + leaseMs });
+    const dueAt = renewed(task.dueAt, context.time, leaseMs);
+    if (isRepeated) store.update(task, { holder: holderFor(task, holder), dueAt });
     // One event wakes the watchers of the queue. Those who wait for one key wait for its end.
     else hold(store, task, holderFor(task, holder), leaseMs, {}, taken.length === 0);
     const one = takenOf(rows, task);

@@ -1,5 +1,7 @@
 /** The worker's handle for a task. It renews the lease, signals the loss of the task, and ends the task once. */
+
 import * as v from 'valibot';
+import { whenSettled } from '../../../../base/catching.ts';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { encodeMessage } from '../../../../base/encoding/payload.ts';
@@ -13,7 +15,8 @@ import type { Value } from '../../../../base/value.ts';
 import { decodeStored, parseReply } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
-import { grantLost, isLossReason, isOver, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
+import { grantLost, type Lease, type LossReason, lossReasonOf } from '../../client/lease.ts';
+import type { KeptLease } from '../../client/session.ts';
 import { isSuspect } from '../../client/suspects.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
@@ -33,7 +36,7 @@ const fetchMs = 60_000;
 export type TakenRecord = Pick<TaskRecord, 'key' | 'token' | 'input' | 'addedBy' | 'number'> &
   NonNullable<TakenTask[5]>;
 
-/** The pool that runs a task. It must call `keep` when the first renewal is due. */
+/** The pool that runs a task. */
 export interface Slots {
   /** Sends a result with the next exchange. If this gives undefined, now or later, the task must send it itself. */
   carry(task: HeldTask, number: number, result: Uint8Array): Promise<Answer | undefined> | undefined;
@@ -87,8 +90,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly #activity: Activity | undefined;
   readonly #parts: HeldTaskParts;
   readonly #record: TakenRecord;
+  readonly #lease: KeptLease;
   /** Made when they are first needed. Most tasks end before that. */
-  #lease: KeptLease | undefined;
   #lost: AbortController | undefined;
   #over: PromiseWithResolvers<void> | undefined;
   #isOver = false;
@@ -127,12 +130,15 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       workOn(parts.queue, 'process', { 'messaging.message.id': record.key }, addedIn),
     );
     this.trace = this.#activity?.trace ?? addedIn;
-    if (parts.slots === undefined) this.keep();
-  }
-
-  /** When the lease began, on the monotonic clock. */
-  get takenAt(): number {
-    return this.#parts.lease.beganAt;
+    this.#lease = tools.sessions.keep({
+      what: 'a task',
+      leaseMs: parts.leaseMs,
+      lease: parts.lease,
+      attaches: true,
+      isOneOfSeries: parts.slots !== undefined,
+      renewal: () => this.#command('renew'),
+      onLost: (reason) => this.#lose(reason),
+    });
   }
 
   /** Resolves when the task has ended or is lost. */
@@ -140,23 +146,6 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     if (this.#isOver) return undefined;
     this.#over ??= Promise.withResolvers();
     return this.#over.promise;
-  }
-
-  /** Renews the lease from now on. */
-  keep(): void {
-    if (this.#isOver) return;
-    const { tools, lease, leaseMs } = this.#parts;
-    this.#lease ??= new KeptLease({
-      tools,
-      lease,
-      leaseMs,
-      what: `task '${this.key}'`,
-      renew: async (options) => {
-        const answer = await tools.client.submit(this.#command('renew'), options);
-        return answer.ok ? undefined : reasonOf(answer);
-      },
-      onLost: (reason) => this.#lose(reason),
-    });
   }
 
   /**
@@ -192,8 +181,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   get signal(): AbortSignal {
-    if (this.#lease === undefined && isOver(this.#parts.lease, this.#parts.tools.clock)) this.keep();
-    this.#lease?.check();
+    this.#lease.check();
     return this.#loss.signal;
   }
 
@@ -255,7 +243,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     checked(questionSchema, { question });
     const over = firstOf(this.signal, signal);
     const answer = Promise.resolve(this.#asked).then(() => this.#ask(question, over));
-    this.#asked = answer.catch(() => undefined);
+    this.#asked = whenSettled(answer);
     try {
       return await untilAborted(answer, over);
     } finally {
@@ -297,7 +285,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   /** Fails the task unless it has already ended, or `finish` is waiting for its result. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.allSettled([this.#ending ?? this.fail('Its worker abandoned it before it was finished.')]);
+    if (this.#ending !== undefined) return whenSettled(this.#ending);
+    const failing = this.fail('Its worker abandoned it before it was finished.');
+    await failing.catch((error: unknown) => this.#report(error, 'failing'));
   }
 
   /** Releases the task at shutdown, so that another node can take it immediately. */
@@ -390,7 +380,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   #accepted(answer: Answer): Value {
     if (!answer.ok && answer.code === 'GRANT_LOST') {
-      this.#lose(reasonOf(answer));
+      this.#lose(lossReasonOf(answer.data['reason']));
       throw this.#loss.signal.reason;
     }
     return accepted(answer, sentences);
@@ -407,12 +397,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   #letGo(): void {
     this.#isOver = true;
-    this.#lease?.end();
+    this.#lease.end();
     this.#over?.resolve();
     this.#parts.onEnd(this as HeldTask);
   }
-}
-
-function reasonOf({ data }: Extract<Answer, { ok: false }>): LossReason {
-  return isLossReason(data['reason']) ? data['reason'] : 'unknown';
 }

@@ -1,6 +1,8 @@
 /** The commands that only the holder of a task may send. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
+import { renewed } from '../../machine/sessions.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxBackoffMs } from './commands.ts';
 import { fail, finish } from './dependencies.ts';
@@ -43,7 +45,7 @@ function mayGoOn(store: TaskStore, task: Task, { kind }: HolderCommand): boolean
 }
 
 function renew(store: TaskStore, task: Task, holder: Holder, { note, position, begun }: CommandOf<'renew'>): void {
-  const changes: Changes = { dueAt: store.context.time + holder.leaseMs };
+  const changes: Changes = { dueAt: renewed(task.dueAt, store.context.time, holder.leaseMs) };
   if (begun !== undefined) changes.holder = { ...holder, knows: begun };
   if (note === undefined) store.update(task, changes);
   else {

@@ -2,7 +2,9 @@
  * Finds held tasks by their worker and by the end of their lease. The tasks that a worker took together share one row
  * of `workers` and one deadline, which is that of the lowest task number among them.
  */
+
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
+import { endHolding, onSession } from '../../machine/sessions.ts';
 import { type Holder, maxExchanged } from './commands.ts';
 import type { Task } from './task.ts';
 import { roles, type Worker, type WorkerKey, workers } from './workers.ts';
@@ -31,6 +33,10 @@ export class Holdings {
   follow(before: Task, task: Task): void {
     if (before.holder === task.holder && before.dueAt === task.dueAt && before.token === task.token) return;
     if (before.holder !== undefined) this.#of(before, before.holder).numbers.delete(task.number);
+    if (before.holder !== undefined && before.dueAt === onSession && task.dueAt !== onSession) {
+      const reason = task.state === 'cancelled' ? 'withdrawn' : 'expired';
+      endHolding(this.#context, ['tasks', before.holder.node, String(task.number)], reason);
+    }
     if (task.holder !== undefined) this.#of(task, task.holder).numbers.add(task.number);
   }
 

@@ -1,8 +1,10 @@
 /** Pauses a queue, and sets the limits of its groups. `group.ts` enforces them. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import type { RowDeadline } from '../../machine/row-reducer.ts';
 import { table } from '../../machine/rows.ts';
+import { onSession } from '../../machine/sessions.ts';
 import type { CommandOf } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import { groups } from './group.ts';
@@ -91,9 +93,10 @@ export function keepSlot(store: TaskStore, { queue, group: name, holder, token, 
   const { node, epoch, id } = holder;
   const payer = { node, name: queue };
   group.occupy(1);
-  store.rows.put(slots, [token], [node, epoch, queue, id, name, dueAt], payer);
+  const until = dueAt === onSession ? store.context.time + holder.leaseMs : dueAt;
+  store.rows.put(slots, [token], [node, epoch, queue, id, name, until], payer);
   store.rows.put(workers, [node, epoch, queue, roles.stops, id, token], true, payer);
-  store.context.schedule(endOf(token, dueAt), payer);
+  store.context.schedule(endOf(token, until), payer);
 }
 
 export function freeSlot(store: TaskStore, token: number): void {

@@ -1,10 +1,19 @@
 /** Task queues in rows. This file only routes commands and deadlines; `task.ts` describes the rows. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
+import type {
+  Leases,
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReducer,
+} from '../../machine/row-reducer.ts';
 import type { RowReader } from '../../machine/rows.ts';
+import { onSession } from '../../machine/sessions.ts';
 import { add } from './adding.ts';
-import { type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
+import { type CommandOf, type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
 import { deadlineIn } from './deadlines.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
 import { exchange } from './exchange.ts';
@@ -16,6 +25,7 @@ import { deleteEnded, deleteOne, setRetention, sweep } from './retention.ts';
 import { forgetAdded, forgetSent, noteSent, wasSent } from './sent.ts';
 import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
+import type { Task } from './task.ts';
 import { requeue } from './transitions.ts';
 import { assignAll } from './turns.ts';
 
@@ -26,6 +36,17 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
   readonly name = 'tasks';
   readonly commands = taskCommands;
   readonly queries = taskQueries;
+  readonly renewal = 'tasks.renew';
+  readonly leases: Leases<CommandOf<'renew'>> = {
+    attach: ({ queue, key }, context) =>
+      TaskStore.during(context, (store) => {
+        const task = store.find(queue, key) as Task;
+        store.update(task, { dueAt: onSession });
+        return String(task.number);
+      }),
+    detach: (number, dueAt, context) =>
+      TaskStore.during(context, (store) => store.update(store.task(Number(number)) as Task, { dueAt })),
+  };
 
   quotaClassOf(command: TaskCommand): QuotaClass {
     switch (command.kind) {

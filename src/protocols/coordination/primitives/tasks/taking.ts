@@ -1,7 +1,9 @@
 /** How workers get tasks, and how they lose them. */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { isSuspect, usualMaxLosses } from '../../client/suspects.ts';
 import { type Answer, done } from '../../machine/context.ts';
+import { renewed } from '../../machine/sessions.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxExchanged } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
@@ -29,7 +31,7 @@ export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId)
   const held = isAnyHeld ? store.holdings.heldBy(queue.name, holder)[0] : undefined;
   if (held !== undefined) {
     const task = store.task(held) as Task;
-    store.change(task, { holder: holderOf(task), dueAt: context.time + leaseMs });
+    store.change(task, { holder: holderOf(task), dueAt: renewed(task.dueAt, context.time, leaseMs) });
     return done(recordOf(rows, task, full));
   }
   const task = taskFor(store, queue, ['', ...command.fits.map(criteriaKey)], holder);

@@ -7,12 +7,11 @@
  * task that it gets, the number of slots in use doubles with each answer.
  */
 
-import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
-import { renewals, underLease } from '../../client/lease.ts';
+import { underLease } from '../../client/lease.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { maxExchanged } from './commands.ts';
@@ -44,8 +43,6 @@ export class WorkerPool<Input, Result> implements Slots {
   readonly #failed = new AbortController();
   /** Aborts when no more tasks may be taken. */
   readonly #over: AbortSignal;
-  /** Starts the renewal of the tasks that run long. The others never need a timer. */
-  readonly #renewing: Alarm;
   /** The tasks that have not ended, each with the timer that frees its slot if it is lost. */
   readonly #open = new Map<HeldTask, Timer | undefined>();
   /** The open tasks that count as a slot. The slot of one whose result is in an exchange is among `#asked`. */
@@ -63,13 +60,9 @@ export class WorkerPool<Input, Result> implements Slots {
   #stir: (() => void) | undefined;
 
   constructor(parts: PoolParts<Input, Result>) {
-    const { clock } = parts.tools;
     this.#parts = parts;
     this.#over = firstOf(this.#failed.signal, parts.draining, parts.signal);
     this.#credit = parts.concurrency;
-    this.#renewing = new Alarm(clock, () => {
-      for (const task of this.#open.keys()) task.keep();
-    });
   }
 
   /** Works until the signal aborts or the mesh stops, and the tasks have ended. Rejects if taking fails. */
@@ -88,7 +81,6 @@ export class WorkerPool<Input, Result> implements Slots {
       await turns.wait();
     }
     this.#over.removeEventListener('abort', stir);
-    this.#renewing.cancel();
     this.#stagger?.cancel();
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
@@ -187,7 +179,6 @@ export class WorkerPool<Input, Result> implements Slots {
   #start(task: HeldTask<Input, Result>): void {
     this.#open.set(task as HeldTask, undefined);
     this.#busy.add(task as HeldTask);
-    this.#renewing.setBy(task.takenAt + this.#parts.leaseMs / renewals);
     void this.#work(task);
   }
 

@@ -1,14 +1,13 @@
 /** Handles of grants over nodes that share one order, time by hand, and connections that fail when told so. */
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../../../src/base/errors.ts';
-import { CommandClient } from '../../../../../src/protocols/coordination/client/client.ts';
 import type { Ordering } from '../../../../../src/protocols/coordination/client/ordering.ts';
 import type { LeaderState } from '../../../../../src/protocols/coordination/primitives/grants/commands.ts';
 import { isAfter } from '../../../../../src/protocols/coordination/primitives/grants/election.ts';
 import type { Leader } from '../../../../../src/protocols/coordination/primitives/grants/grants.ts';
 import { OrderedGrants } from '../../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
-import { localNode, SharedOrder, settle } from '../../local-tools.ts';
+import { localNode, SharedOrder, settle, toolsOver } from '../../local-tools.ts';
 
 function mesh(count = 3) {
   const order = new SharedOrder([new GrantReducer()]);
@@ -230,7 +229,7 @@ describe('answers that come late', () => {
         return answer;
       },
     };
-    const grants = new OrderedGrants({ ...tools, client: new CommandClient({ ...tools, ordering: late }) });
+    const grants = new OrderedGrants(toolsOver(late, { id: tools.self, sign: tools.sign } as never, clock));
     const hold = (): void => {
       gates = [];
     };

@@ -1,15 +1,12 @@
 /** Proposals decided by four validators over the simulated network, seen from two of them and from a node that is a client only. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import { proposalConformance } from '../../../../../src/conformance/coordination-proposals.ts';
-import { CommandClient } from '../../../../../src/protocols/coordination/client/client.ts';
-import { Suspects } from '../../../../../src/protocols/coordination/client/suspects.ts';
 import { verifyDecision } from '../../../../../src/protocols/coordination/primitives/proposals/decisions.ts';
 import { OrderedProposals } from '../../../../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
 import { type GroupNode, GroupWorld } from '../../group/group-world.ts';
-import { rethrow } from '../../local-tools.ts';
+import { toolsOver } from '../../local-tools.ts';
 
 const reducers = () => [new ProposalsReducer()];
 
@@ -22,23 +19,14 @@ class ProposalGroup {
     this.group = new GroupWorld({ seed, reducers, trustChanges: true });
   }
 
-  handle({ id, identity, ordering, network }: GroupNode): OrderedProposals {
+  handle({ identity, ordering, network }: GroupNode): OrderedProposals {
     return new OrderedProposals({
-      self: id,
-      epoch: 1,
-      zone: 'test',
-      client: new CommandClient({ ordering, clock: network.clock, rng: seededRng(1), timeoutMs: 10_000 }),
-      clock: network.clock,
-      rng: seededRng(id.charCodeAt(20)),
+      ...toolsOver(ordering, identity, network.clock),
       timeoutMs: 10_000,
-      suspects: new Suspects(network.clock),
-      nameOf: String,
       locate: (agent) => {
         const node = this.homes.get(agent);
         return node === undefined ? undefined : { node, zone: 'test' };
       },
-      sign: (bytes) => identity.sign(bytes),
-      onError: rethrow,
     });
   }
 
