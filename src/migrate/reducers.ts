@@ -4,17 +4,23 @@ import { isOnRows, type Reducers } from '../protocols/coordination/machine/machi
 import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
 import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
+import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import { convertJournal } from './format-5/journal/convert.ts';
 import { JournalReducer } from './format-5/journal/reducer.ts';
 import { convertMaps, MapReducer } from './format-5/maps.ts';
 import { convertTasks } from './format-5/tasks/convert.ts';
 import { TasksReducer } from './format-5/tasks/reducer.ts';
+import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
+import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
 
 /** Returns the reducers that were in memory up to format 6, and are on rows since. */
-const inMemoryUpTo6 = (_today: Reducers): AnyReducer[] => [
+const inMemoryUpTo6 = (today: Reducers): AnyReducer[] => [
+  ...today.flatMap((one) => (one instanceof BarrierReducer ? [new MemoryBarriers(one.verify)] : [])),
+  new MemoryProposals(),
+
   new MemoryGrantReducer(),
   new MemoryNumberReducer(new CounterReducer()),
   new MemoryNumberReducer(new SequenceReducer()),
@@ -24,10 +30,12 @@ const inMemoryUpTo5 = (): AnyReducer[] => [new JournalReducer(), new MapReducer(
 
 /** By the name of the reducer. */
 export const converters: Record<string, Converter> = {
+  barrier: convertBarriers,
   counter: convertNumbers(new CounterReducer()),
   grant: convertGrants,
   journal: convertJournal,
   map: convertMaps,
+  proposals: convertProposals,
   sequence: convertNumbers(new SequenceReducer()),
   tasks: convertTasks,
 };

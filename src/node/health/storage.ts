@@ -27,6 +27,8 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
   schedules: () => 'Delete schedules that are no longer needed: quorate schedules delete NAME',
   streams: (name) => `Give streams a shorter keepMs, or delete some ('quorate streams ${name}' lists them)`,
+  proposals: () => 'Wait for the votes to end, and propose with a shorter deadlineMs',
+  barrier: () => 'Use barriers again instead of creating new ones: each is kept until it is unused for an hour',
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 
@@ -36,7 +38,7 @@ const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'N
 const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
 
 function describeUser({ kind, name, bytes }: StorageUser): string {
-  return `${kind === 'uploads' || kind === 'schedules' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
+  return `${['uploads', 'schedules', 'proposals'].includes(kind) ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */
@@ -57,7 +59,7 @@ function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<F
       : warn('storage', `the storage is nearly full: ${facts}`, advice);
   }
   if (forgottenAt !== undefined && now - forgottenAt < hourMs) {
-    const found = `ended tasks and runs are forgotten early to make room: ${forgotten.toLocaleString('en-US')} so far, the last ${duration(Math.max(0, now - forgottenAt))} ago`;
+    const found = `ended tasks, runs and votes are forgotten early to make room: ${forgotten.toLocaleString('en-US')} so far, the last ${duration(Math.max(0, now - forgottenAt))} ago`;
     const advice = `This happens above ${100 * spareShare} % of the quota. To keep them, set the retention of their queue or workflow, or ${raise}.`;
     yield warn('retention', found, advice);
   }

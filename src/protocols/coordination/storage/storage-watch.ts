@@ -37,6 +37,8 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['states', 'agents'],
   ['schedules', 'schedules'],
   ['streams', 'streams'],
+  ['proposals', 'proposals'],
+  ['barrier', 'barrier'],
   ['values', 'uploads'],
 ]);
 

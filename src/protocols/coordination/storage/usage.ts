@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 
 export interface StorageUsage {
-  /** The bytes of all tasks, runs of workflows, maps and saved states. The files are larger. */
+  /** The bytes of all tasks, runs of workflows, maps, saved states, votes and barriers. The files are larger. */
   readonly usedBytes: number;
   readonly quotaBytes: number;
   /**
@@ -14,7 +14,7 @@ export interface StorageUsage {
   readonly largest: readonly StorageUser[];
   /** The ten nodes that have stored the most, the largest first. */
   readonly nodes: readonly { readonly node: NodeId; readonly bytes: number }[];
-  /** How many ended tasks and runs were ever forgotten before their default retention was over, to make room. */
+  /** How many ended tasks, runs and votes were ever forgotten before their default retention was over, to make room. */
   readonly forgotten: number;
   /** When the last of those was forgotten, in milliseconds since 1970. */
   readonly forgottenAt: number | undefined;
@@ -31,7 +31,16 @@ export interface StorageUser {
    * `agents` are the saved states of one kind of agent. `streams` are those whose names are alike up to the first slash.
    * `uploads` are large values that nothing refers to yet.
    */
-  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'schedules' | 'streams' | 'uploads';
+  readonly kind:
+    | 'queue'
+    | 'workflow'
+    | 'map'
+    | 'agents'
+    | 'schedules'
+    | 'streams'
+    | 'proposals'
+    | 'barrier'
+    | 'uploads';
   readonly name: string;
   readonly bytes: number;
 }

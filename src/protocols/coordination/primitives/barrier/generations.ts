@@ -13,20 +13,30 @@
  * can fail.
  */
 import { hash } from 'node:crypto';
-import * as v from 'valibot';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../machine/context.ts';
-import { node, row } from '../../machine/shapes.ts';
-import { type GenerationRef, nonceSchema, type Outcome, outcomeSchema, participantOf, tagOf } from './commands.ts';
-import { Homes } from './homes.ts';
+import { type GenerationRef, type Outcome, participantOf, tagOf } from './commands.ts';
+import type { Report } from './homes.ts';
 import { refused } from './refusals.ts';
-import { type BarrierTerms, expectedOf, nameSchema, shareOf, termsSchema } from './terms.ts';
+import { type BarrierTerms, expectedOf, type WhoIsAwaited } from './terms.ts';
 
-const maxEnded = 4;
+/** How many ended generations are kept. */
+export const maxEnded = 4;
 /** Maximum number of names listed when the terms do not name the participants. */
 const maxNamesGiven = 64;
+
+/** What the rules need of a `Map`. */
+export interface Entries<V> {
+  readonly size: number;
+  get(key: string): V | undefined;
+  has(key: string): boolean;
+  set(key: string, value: V): void;
+  delete(key: string): void;
+  clear(): void;
+  /** In the order in which the keys were added. */
+  entries(): IteratorObject<readonly [string, V]>;
+}
 
 export interface Arrival {
   readonly node: NodeId;
@@ -34,107 +44,134 @@ export interface Arrival {
   readonly zone: string;
   readonly attempt: number;
   /** The agreed time at which the arrival expires unless it is renewed. */
-  until: number;
+  readonly until: number;
 }
+
+export type Lapsed = readonly [as: string, zone: string];
 
 export interface Ended {
   readonly outcome: Outcome;
-  /** The attempt number of each participant that had arrived. */
-  readonly attended: ReadonlyMap<string, number>;
+  readonly arrivals: Entries<Arrival>;
 }
 
-export class Generations {
+/** The part of a barrier whose size does not depend on its participants. */
+export interface Header extends Pick<BarrierTerms, 'onLost' | 'deadlineMs' | 'minimum' | 'leaseMs'> {
   readonly id: string;
-  readonly terms: BarrierTerms;
   /** A fencing token. A recreated barrier has a higher epoch than its predecessor. */
   readonly epoch: number;
+  readonly kind: WhoIsAwaited['kind'];
+  readonly expected: number;
   /** Each arrival names it. It changes whenever the validators change a home. */
   nonce: Uint8Array;
-  readonly expected: number;
-  generation = 1;
+  generation: number;
   firstArrivalAt: number | undefined;
-  /** Keyed by agent if the terms name the participants, otherwise by node and name. In order of arrival. */
-  readonly arrivals = new Map<string, Arrival>();
-  /** Participants that arrived and whose lease then expired. */
-  readonly lapsed = new Map<string, { readonly as: string; readonly zone: string }>();
-  /** Participants that never arrived and that two nodes reported lost. */
-  readonly reported = new Set<string>();
-  /** For each named participant with a single loss report, the reporting node. */
-  readonly reports = new Map<string, string>();
-  /** The highest attempt that each participant withdrew in this generation. */
-  readonly withdrawn = new Map<string, number>();
-  readonly homes = new Homes();
-  /** Oldest first. */
-  ended: readonly Ended[] = [];
-  readonly #named: ReadonlySet<string> | undefined;
+}
 
-  constructor(id: string, terms: BarrierTerms, epoch: number, nonce: Uint8Array) {
-    this.id = id;
-    this.terms = terms;
-    this.epoch = epoch;
-    this.nonce = nonce;
-    this.expected = expectedOf(terms.who);
-    this.#named = terms.who.kind === 'list' ? new Set(terms.who.agents) : undefined;
-  }
+export function newHeader(id: string, terms: BarrierTerms, epoch: number, nonce: Uint8Array): Header {
+  const { who, onLost, deadlineMs, minimum, leaseMs } = terms;
+  const settings = { kind: who.kind, expected: expectedOf(who), onLost, deadlineMs, minimum, leaseMs };
+  return { id, epoch, ...settings, nonce, generation: 1, firstArrivalAt: undefined };
+}
+
+/** Returns the entries of `Generations.shares`. */
+export function sharesOf(who: WhoIsAwaited): readonly (readonly [string, number])[] {
+  if (who.kind === 'list') return who.agents.map((agent) => [agent, 1]);
+  return who.kind === 'zones' ? who.zones : [];
+}
+
+/** A subclass stores the state. An arrival reads and writes only its own entries, unless it ends the generation. */
+export abstract class Generations {
+  abstract readonly header: Header;
+  /** How many participants are expected, by name or by zone, if the terms say so. */
+  abstract readonly shares: Entries<number>;
+  /** Keyed by agent if the terms name the participants, otherwise by node and name. */
+  abstract readonly arrivals: Entries<Arrival>;
+  /** Participants that arrived and whose lease then expired. */
+  abstract readonly lapsed: Entries<Lapsed>;
+  /** How many of those two each zone has, if the terms have zones. */
+  abstract readonly arrivedIn: Entries<number>;
+  abstract readonly lapsedIn: Entries<number>;
+  /** Participants that never arrived and that two nodes reported lost. */
+  abstract readonly reported: Entries<true>;
+  /** For each named participant with a single loss report, the reporting node. */
+  abstract readonly reports: Entries<string>;
+  /** The highest attempt that each participant withdrew in this generation. */
+  abstract readonly withdrawn: Entries<number>;
+  /** The tag of each participant's node. A name that no node knows as an agent has none. */
+  abstract readonly homes: Entries<string>;
+  /** By participant: the other homes that validators have seen. */
+  abstract readonly witnessed: Entries<readonly Report[]>;
+
+  /** May take time in proportion to the participants. */
+  abstract terms(): BarrierTerms;
+  abstract endedOf(generation: number): Ended | undefined;
+  /** Returns the time at which the first lease expires. */
+  abstract nextLapse(): number | undefined;
+  /** Returns the arrivals whose lease has expired, in order of arrival. */
+  protected abstract expired(time: number): readonly Arrival[];
+  /** Moves the arrivals to the ended generations, and keeps the last `maxEnded` of those. */
+  abstract archive(outcome: Outcome): void;
 
   get at(): GenerationRef {
-    return { id: this.id, epoch: this.epoch, generation: this.generation };
+    const { id, epoch, generation } = this.header;
+    return { id, epoch, generation };
   }
 
   get deadlineAt(): number | undefined {
-    const { deadlineMs } = this.terms;
-    return this.firstArrivalAt === undefined || deadlineMs === null ? undefined : this.firstArrivalAt + deadlineMs;
+    const { firstArrivalAt, deadlineMs } = this.header;
+    return firstArrivalAt === undefined || deadlineMs === null ? undefined : firstArrivalAt + deadlineMs;
   }
 
-  /** Returns the participant's current arrival, if it came from this node. */
-  arrivalOf(node: string, as: string): Arrival | undefined {
-    const arrival = this.arrivals.get(this.#keyOf(node, as));
+  /** Returns the participant's arrival, if it came from this node. */
+  arrivalOf(node: string, as: string, arrivals = this.arrivals): Arrival | undefined {
+    const arrival = arrivals.get(this.keyOf(node, as));
     return arrival?.node === node ? arrival : undefined;
   }
 
-  endedOf(generation: number): Ended | undefined {
-    return this.ended.find(({ outcome }) => outcome.generation === generation);
-  }
-
-  attended(generation: number, node: string, as: string, attempt: number): boolean {
-    return this.endedOf(generation)?.attended.get(participantOf(node, as)) === attempt;
+  wasCounted(generation: number, node: string, as: string, attempt: number): boolean {
+    const ended = this.endedOf(generation);
+    return ended !== undefined && this.arrivalOf(node, as, ended.arrivals)?.attempt === attempt;
   }
 
   /** Records an arrival, or returns the refusal. */
-  admit(came: Omit<Arrival, 'until'>, time: number): Answer | undefined {
-    const { node, as, zone, attempt } = came;
-    const about = { id: this.id, agent: as };
-    const key = this.#keyOf(node, as);
-    const present = this.arrivals.get(key);
-    if (this.#named?.has(as) === false) {
-      return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
+  admit({ node, as, zone, attempt }: Omit<Arrival, 'until'>, time: number): Answer | undefined {
+    const { header } = this;
+    const about = { id: header.id, agent: as };
+    if (!this.#mayTakePart(as)) return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
+    const home = this.homes.get(as);
+    if (home !== undefined && home !== tagOf(node)) {
+      return refused('NOT_PERMITTED', { ...about, reason: 'lives-elsewhere' });
     }
-    if (!this.homes.admits(as, node)) return refused('NOT_PERMITTED', { ...about, reason: 'lives-elsewhere' });
+    const key = this.keyOf(node, as);
+    const present = this.arrivals.get(key);
     if (present !== undefined && present.node !== node) {
       return refused('NOT_PERMITTED', { ...about, reason: 'name-in-use' });
     }
-    const floor = this.withdrawn.get(participantOf(node, as)) ?? 0;
-    const least = present?.attempt ?? floor + 1;
-    if (attempt < least)
-      return refused('CONFLICT', { ...about, reason: 'attempt', attempt: present?.attempt ?? floor });
-    const share = this.#shareOf(zone);
-    if (present === undefined && share === undefined) {
-      return refused('NOT_PERMITTED', { ...about, zone, reason: 'zone-not-expected' });
+    const known = present?.attempt ?? this.withdrawn.get(participantOf(node, as)) ?? 0;
+    if (attempt < (present === undefined ? known + 1 : known)) {
+      return refused('CONFLICT', { ...about, reason: 'attempt', attempt: known });
     }
-    if (present === undefined && this.#arrivedOf(zone) >= (share ?? 0)) {
-      return refused('LIMIT_EXCEEDED', { ...about, zone, reason: 'all-arrived' });
+    if (present === undefined) {
+      const free = this.#freeIn(zone);
+      if (free === undefined) return refused('NOT_PERMITTED', { ...about, zone, reason: 'zone-not-expected' });
+      if (free <= 0) return refused('LIMIT_EXCEEDED', { ...about, zone, reason: 'all-arrived' });
+      this.count(this.arrivedIn, zone, 1);
     }
     // A duplicate, or a restarted process, keeps its position and the zone in which it was counted.
-    this.place({ ...came, zone: present?.zone ?? zone, until: time + this.terms.leaseMs });
-    this.firstArrivalAt ??= time;
-    this.lapsed.delete(key);
+    this.arrivals.set(key, { node, as, zone: present?.zone ?? zone, attempt, until: time + header.leaseMs });
+    header.firstArrivalAt ??= time;
+    this.#removeLapsed(key);
     this.reported.delete(as);
     this.reports.delete(as);
     return undefined;
   }
 
+  renew(arrival: Arrival, time: number): void {
+    this.arrivals.set(this.keyOf(arrival.node, arrival.as), { ...arrival, until: time + this.header.leaseMs });
+  }
+
   isNamed(agent: string): boolean {
-    return this.#named?.has(agent) === true;
+    return this.header.kind === 'list' && this.shares.has(agent);
   }
 
   /** Returns whether a node other than `home` waits in this participant's name. */
@@ -145,7 +182,7 @@ export class Generations {
 
   /** Sets a participant's home. What another node did in its name no longer counts in this generation. */
   moveHome(agent: string, home: string): void {
-    this.homes.recorded.set(agent, home);
+    this.homes.set(agent, home);
     if (this.waitsElsewhere(agent, home)) this.arrivals.delete(agent);
     this.lapsed.delete(agent);
   }
@@ -153,16 +190,14 @@ export class Generations {
   /** Changes a home as the validators have confirmed. Each node must compare the homes again before it arrives. */
   confirmMove(agent: string, home: string): void {
     this.moveHome(agent, home);
-    this.nonce = new Uint8Array(hash('sha256', this.nonce, 'buffer').subarray(0, this.nonce.length));
+    this.header.nonce = new Uint8Array(
+      hash('sha256', this.header.nonce, 'buffer').subarray(0, this.header.nonce.length),
+    );
   }
 
   /** Returns whether the validators have changed a home since they gave out this nonce. */
   hasMovedSince(nonce: Uint8Array | undefined): boolean {
-    return nonce !== undefined && !sameBytes(nonce, this.nonce);
-  }
-
-  place(arrival: Arrival): void {
-    this.arrivals.set(this.#keyOf(arrival.node, arrival.as), arrival);
+    return nonce !== undefined && !sameBytes(nonce, this.header.nonce);
   }
 
   /**
@@ -170,218 +205,145 @@ export class Generations {
    * `replacing`, the oldest withdrawal is evicted to make space.
    */
   withdraw(node: string, as: string, attempt: number, replacing: boolean): boolean {
-    if (this.#named !== undefined && !this.#named.has(as)) return false;
+    if (!this.#mayTakePart(as)) return false;
+    const { withdrawn } = this;
     const participant = participantOf(node, as);
-    const floor = Math.max(attempt, this.withdrawn.get(participant) ?? 0);
-    this.withdrawn.delete(participant);
+    const floor = Math.max(attempt, withdrawn.get(participant) ?? 0);
+    withdrawn.delete(participant);
     // Eviction is safe enough: at worst, a signed arrival that is relayed late counts until its lease expires.
-    if (replacing || this.withdrawn.size >= 2 * this.expected + maxNamesGiven) dropOldest(this.withdrawn);
-    this.withdrawn.set(participant, floor);
+    if (replacing || withdrawn.size >= 2 * this.header.expected + maxNamesGiven) withdrawn.delete(oldestIn(withdrawn));
+    withdrawn.set(participant, floor);
     const present = this.arrivalOf(node, as);
-    if (present !== undefined && present.attempt <= attempt) this.arrivals.delete(this.#keyOf(node, as));
+    if (present !== undefined && present.attempt <= attempt) this.#removeArrival(present);
     return true;
   }
 
   report(reporter: string, lost: readonly string[]): void {
     for (const agent of lost) {
-      if (this.#named?.has(agent) !== true || this.arrivals.has(agent) || this.reported.has(agent)) continue;
+      if (!this.isNamed(agent) || this.arrivals.has(agent) || this.reported.has(agent)) continue;
       const first = this.reports.get(agent);
       if (first === undefined) this.reports.set(agent, reporter);
-      else if (first !== reporter) this.#lose(agent);
+      else if (first !== reporter) {
+        this.reports.delete(agent);
+        // A participant whose lease expired already counts as lost.
+        if (!this.lapsed.has(agent)) this.reported.set(agent, true);
+      }
     }
   }
 
   /** Marks the participants whose lease has expired as lost, and returns their names. */
   lapse(time: number): string[] {
-    const lost: string[] = [];
-    for (const [key, arrival] of [...this.arrivals]) {
-      if (arrival.until > time) continue;
-      this.arrivals.delete(key);
-      if (this.lapsed.size >= this.expected) dropOldest(this.lapsed);
-      this.lapsed.set(key, { as: arrival.as, zone: arrival.zone });
-      lost.push(arrival.as);
-    }
-    return lost;
-  }
-
-  nextLapse(): number | undefined {
-    let first: number | undefined;
-    for (const { until } of this.arrivals.values()) if (first === undefined || until < first) first = until;
-    return first;
+    return this.expired(time).map((arrival) => {
+      const { node, as, zone } = arrival;
+      this.#removeArrival(arrival);
+      if (this.lapsed.size >= this.header.expected) this.#removeLapsed(oldestIn(this.lapsed));
+      this.lapsed.set(this.keyOf(node, as), [as, zone]);
+      this.count(this.lapsedIn, zone, 1);
+      return as;
+    });
   }
 
   /** Returns '' if the generation opens now, the reason if it breaks, or undefined if it continues. */
   verdict(): Outcome['reason'] | undefined {
-    const { onLost, minimum } = this.terms;
+    const { onLost, minimum, expected } = this.header;
     const arrived = this.arrivals.size;
     if (onLost === 'break' && this.lapsed.size + this.reported.size > 0) return 'lost';
     if (arrived === 0) return undefined;
-    if (arrived === this.expected) return '';
+    if (arrived === expected) return '';
     if (onLost !== 'proceed') return undefined;
     const excused = this.#excused();
-    if (this.expected - excused < minimum) return 'below-minimum';
-    return arrived + excused === this.expected && arrived >= minimum ? '' : undefined;
+    if (expected - excused < minimum) return 'below-minimum';
+    return arrived + excused === expected && arrived >= minimum ? '' : undefined;
   }
 
   verdictAtDeadline(): Outcome['reason'] {
-    const { onLost, minimum } = this.terms;
+    const { onLost, minimum } = this.header;
     return onLost === 'proceed' && this.arrivals.size >= minimum ? '' : 'deadline';
   }
 
   /** Resets the deadline and the losses. Called when no participant is waiting. */
   forgetLosses(): void {
-    this.firstArrivalAt = undefined;
-    this.lapsed.clear();
-    this.reported.clear();
-    this.reports.clear();
+    this.header.firstArrivalAt = undefined;
+    for (const losses of [this.lapsed, this.lapsedIn, this.reported, this.reports]) losses.clear();
   }
 
   /** Ends the generation and starts the next one. `token` is 0 if the generation broke. */
   end(reason: Outcome['reason'], token: number): Outcome {
-    const { generation } = this;
+    const generation = this.header.generation++;
     const counts = { arrived: this.arrivals.size, ...this.missing() };
     const outcome: Outcome = { generation, opened: reason === '', reason, ...counts, token };
-    const attended = [...this.arrivals.values()].map(
-      ({ node, as, attempt }) => [participantOf(node, as), attempt] as const,
-    );
-    this.ended = [...this.ended, { outcome, attended: new Map(attended) }].slice(-maxEnded);
-    this.generation += 1;
-    this.arrivals.clear();
+    this.archive(outcome);
+    this.arrivedIn.clear();
     this.withdrawn.clear();
     this.forgetLosses();
     return outcome;
   }
 
   missing(): Pick<Outcome, 'missing' | 'missingUnnamed'> {
-    const { who } = this.terms;
+    const count = this.header.expected - this.arrivals.size;
+    if (count === 0) return { missing: [], missingUnnamed: 0 };
+    const { who } = this.terms();
     if (who.kind === 'list') {
       return { missing: who.agents.filter((agent) => !this.arrivals.has(agent)), missingUnnamed: 0 };
     }
-    const count = this.expected - this.arrivals.size;
-    const missing = [...this.lapsed.values()].slice(0, Math.min(maxNamesGiven, count)).map(({ as }) => as);
+    const missing = firstIn(this.lapsed, Math.min(maxNamesGiven, count)).map(([, [as]]) => as);
     return { missing, missingUnnamed: count - missing.length };
   }
 
   lost(): string[] {
-    return [...[...this.lapsed.values()].map(({ as }) => as), ...this.reported].slice(0, this.#namesToGive());
+    const most = this.#namesToGive();
+    const lapsed = firstIn(this.lapsed, most).map(([, [as]]) => as);
+    return [...lapsed, ...firstIn(this.reported, most - lapsed.length).map(([agent]) => agent)];
   }
 
   arrived(): string[] {
-    return [...this.arrivals.values()].slice(0, this.#namesToGive()).map(({ as }) => as);
+    return firstIn(this.arrivals, this.#namesToGive()).map(([, { as }]) => as);
+  }
+
+  protected keyOf(node: string, as: string): string {
+    return this.header.kind === 'list' ? as : participantOf(node, as);
+  }
+
+  protected count(byZone: Entries<number>, zone: string, change: number): void {
+    if (this.header.kind === 'zones') byZone.set(zone, (byZone.get(zone) ?? 0) + change);
   }
 
   #namesToGive(): number {
-    return this.#named === undefined ? maxNamesGiven : this.expected;
+    return this.header.kind === 'list' ? this.header.expected : maxNamesGiven;
   }
 
-  /**
-   * Returns how many places may stay empty because their participants are lost. Others may have filled some of them.
-   */
+  #mayTakePart(as: string): boolean {
+    return this.header.kind !== 'list' || this.shares.has(as);
+  }
+
+  /** Returns how many participants need not arrive because they are lost. Others may have arrived in their stead. */
   #excused(): number {
-    const { who } = this.terms;
-    if (who.kind === 'list') return this.lapsed.size + this.reported.size;
-    if (who.kind === 'count') return Math.min(this.lapsed.size, this.expected - this.arrivals.size);
-    const lost = countByZone(this.lapsed.values());
-    const arrived = countByZone(this.arrivals.values());
-    return who.zones.reduce((sum, [zone, count]) => {
-      return sum + Math.min(lost.get(zone) ?? 0, count - (arrived.get(zone) ?? 0));
-    }, 0);
+    const { kind, expected } = this.header;
+    if (kind === 'list') return this.lapsed.size + this.reported.size;
+    if (kind === 'count') return Math.min(this.lapsed.size, expected - this.arrivals.size);
+    return this.lapsedIn.entries().reduce((sum, [zone, lost]) => sum + Math.min(lost, this.#freeIn(zone) ?? 0), 0);
   }
 
-  /**
-   * Returns the number of participants expected from this zone, or undefined if none are. Without per-zone terms it
-   * returns the total.
-   */
-  #shareOf(zone: string): number | undefined {
-    return this.terms.who.kind === 'zones' ? shareOf(this.terms.who, zone) : this.expected;
+  /** Returns how many more participants may arrive from this zone, or undefined if the terms expect none from it. */
+  #freeIn(zone: string): number | undefined {
+    if (this.header.kind !== 'zones') return this.header.expected - this.arrivals.size;
+    const share = this.shares.get(zone);
+    return share === undefined ? undefined : share - (this.arrivedIn.get(zone) ?? 0);
   }
 
-  #arrivedOf(zone: string): number {
-    if (this.terms.who.kind !== 'zones') return this.arrivals.size;
-    return [...this.arrivals.values()].filter((one) => one.zone === zone).length;
+  #removeArrival({ node, as, zone }: Arrival): void {
+    this.arrivals.delete(this.keyOf(node, as));
+    this.count(this.arrivedIn, zone, -1);
   }
 
-  #lose(agent: string): void {
-    this.reports.delete(agent);
-    // A participant whose lease expired already counts as lost.
-    if (!this.lapsed.has(agent)) this.reported.add(agent);
-  }
-
-  #keyOf(node: string, as: string): string {
-    return this.#named === undefined ? participantOf(node, as) : as;
+  #removeLapsed(key: string): void {
+    const lapsed = this.lapsed.get(key);
+    if (lapsed === undefined) return;
+    this.lapsed.delete(key);
+    this.count(this.lapsedIn, lapsed[1], -1);
   }
 }
 
-function countByZone(participants: Iterable<{ readonly zone: string }>): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const { zone } of participants) counts.set(zone, (counts.get(zone) ?? 0) + 1);
-  return counts;
-}
-
-function dropOldest(map: Map<string, unknown>): void {
-  const [oldest] = map.keys();
-  if (oldest !== undefined) map.delete(oldest);
-}
-
-/** Serializes a barrier. Lists keep their order, because it is part of the state. */
-export function snapshotOfBarrier(barrier: Generations): Value {
-  const { recorded, witnessed } = barrier.homes;
-  return {
-    id: barrier.id,
-    terms: barrier.terms,
-    epoch: barrier.epoch,
-    nonce: barrier.nonce,
-    generation: barrier.generation,
-    firstArrivalAt: barrier.firstArrivalAt ?? null,
-    arrivals: [...barrier.arrivals.values()].map(arrivalRow.pack),
-    lapsed: [...barrier.lapsed].map(([key, { as, zone }]) => [key, as, zone]),
-    reported: [...barrier.reported],
-    reports: [...barrier.reports],
-    withdrawn: [...barrier.withdrawn],
-    ended: barrier.ended.map(({ outcome, attended }) => ({ outcome, attended: [...attended] })),
-    // Omitted if empty, so that a barrier keeps the size that it had in format 4 while an old log is replayed.
-    ...(recorded.size > 0 && { homes: [...recorded] }),
-    ...(witnessed.size > 0 && { witnessed: [...witnessed].map(([agent, seen]) => [agent, [...seen]]) }),
-  };
-}
-
-const arrivalRow = row({ node, as: nameSchema, zone: nameSchema, attempt: v.number(), until: v.number() });
-const pairs = v.array(v.strictTuple([v.string(), v.number()]));
-const tags = v.array(v.strictTuple([v.string(), v.string()]));
-const reports = v.array(v.strictTuple([v.string(), v.strictTuple([v.string(), v.number()])]));
-const schema = v.array(
-  v.strictObject({
-    id: nameSchema,
-    terms: termsSchema,
-    epoch: v.number(),
-    nonce: nonceSchema,
-    generation: v.number(),
-    firstArrivalAt: v.nullable(v.number()),
-    arrivals: v.array(arrivalRow.schema),
-    lapsed: v.array(v.strictTuple([v.string(), nameSchema, nameSchema])),
-    reported: v.array(nameSchema),
-    reports: v.array(v.strictTuple([nameSchema, node])),
-    withdrawn: pairs,
-    ended: v.array(v.strictObject({ outcome: outcomeSchema, attended: pairs })),
-    homes: v.optional(tags, []),
-    witnessed: v.optional(v.array(v.strictTuple([nameSchema, reports])), []),
-  }),
-);
-
-/** Restores barriers. Throws if the snapshot was not made by `snapshotOfBarrier`. */
-export function barriersFromSnapshot(snapshot: Value): Generations[] {
-  return v.parse(schema, snapshot).map((saved) => {
-    const barrier = new Generations(saved.id, saved.terms, saved.epoch, saved.nonce);
-    barrier.generation = saved.generation;
-    barrier.firstArrivalAt = saved.firstArrivalAt ?? undefined;
-    for (const arrival of saved.arrivals) barrier.place(arrival);
-    for (const [key, as, zone] of saved.lapsed) barrier.lapsed.set(key, { as, zone });
-    for (const agent of saved.reported) barrier.reported.add(agent);
-    for (const [agent, reporter] of saved.reports) barrier.reports.set(agent, reporter);
-    for (const [participant, attempt] of saved.withdrawn) barrier.withdrawn.set(participant, attempt);
-    barrier.ended = saved.ended.map(({ outcome, attended }) => ({ outcome, attended: new Map(attended) }));
-    for (const [agent, home] of saved.homes) barrier.homes.recorded.set(agent, home);
-    for (const [agent, seen] of saved.witnessed) barrier.homes.witnessed.set(agent, new Map(seen));
-    return barrier;
-  });
-}
+const firstIn = <V>(all: Entries<V>, count: number): (readonly [string, V])[] => all.entries().take(count).toArray();
+/** No entry has the key ''. */
+const oldestIn = (all: Entries<unknown>): string => firstIn(all, 1)[0]?.[0] ?? '';

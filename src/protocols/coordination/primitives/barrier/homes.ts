@@ -16,36 +16,23 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxFaulty } from '../../../pbft/quorum.ts';
 import type { Context } from '../../machine/context.ts';
-import { tagOf } from './commands.ts';
 
 /** How long a report counts, in milliseconds. Nodes repeat a dispute every second, and so the validators report anew. */
 const reportMs = 10_000;
 
 /** The home that a validator has seen, and the agreed time of the dispute that it answers. */
-type Report = readonly [home: string, time: number];
+export type Report = readonly [validator: NodeId, home: string, time: number];
 
-export class Homes {
-  /** The tag of each participant's node. A name that no node knows as an agent has none. */
-  readonly recorded = new Map<string, string>();
-  /** By participant and validator: the other home that the validator has seen. */
-  readonly witnessed = new Map<string, Map<string, Report>>();
-
-  admits(agent: string, node: NodeId): boolean {
-    const home = this.recorded.get(agent);
-    return home === undefined || home === tagOf(node);
-  }
-
-  /** Notes what a validator has seen. Returns true if enough validators agree to change the home. */
-  witness(agent: string, by: NodeId, report: Report, { time, validators }: Context): boolean {
-    const [home] = report;
-    const seen = new Map(this.witnessed.get(agent)).set(by, report);
-    if (home === this.recorded.get(agent)) seen.delete(by);
-    for (const [one, [, since]] of seen) {
-      if (since + reportMs <= time || !validators.includes(one as NodeId)) seen.delete(one);
-    }
-    const isProved = [...seen.values()].filter(([one]) => one === home).length > maxFaulty(validators.length);
-    if (isProved || seen.size === 0) this.witnessed.delete(agent);
-    else this.witnessed.set(agent, seen);
-    return isProved;
-  }
+/** Adds a report about one participant. Returns the reports that still count, or `proved` if its home must change. */
+export function addReport(
+  earlier: readonly Report[],
+  report: Report,
+  recorded: string | undefined,
+  { time, validators }: Pick<Context, 'time' | 'validators'>,
+): readonly Report[] | 'proved' {
+  const [by, home] = report;
+  const latest = new Map(earlier.map((one) => [one[0], one])).set(by, report);
+  if (home === recorded) latest.delete(by);
+  const valid = [...latest.values()].filter(([one, , since]) => since + reportMs > time && validators.includes(one));
+  return valid.filter(([, one]) => one === home).length > maxFaulty(validators.length) ? 'proved' : valid;
 }

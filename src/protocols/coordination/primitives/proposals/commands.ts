@@ -17,14 +17,8 @@ export const maxReasonLength = 128;
  */
 const votesBytes = 32 * 1024;
 export const voteBytes = (participants: number): number => Math.floor(votesBytes / participants);
-/** Maximum number of open proposals, in total and per node. */
-export const maxOpen = 10_000;
-export const maxOpenPerNode = 1_000;
-/** Maximum number of decisions kept, and their retention in agreed time. */
-export const maxDecided = 10_000;
+/** How long a decision is kept while there is space, in agreed time. */
 export const keepDecidedMs = 600_000;
-/** Maximum size of one node's open proposals, in bytes: a third of the total. Decisions are evicted to make space. */
-export const maxBytesPerNode = 8 << 20;
 /** Number of ids in one reply to `list`. */
 export const pageSize = 100;
 
@@ -83,6 +77,7 @@ export const queries = v.variant('kind', [
   }),
 ]);
 export type Query = v.InferOutput<typeof queries>;
+export type ListQuery = Extract<Query, { kind: 'proposals.list' }>;
 
 const vote = v.strictObject({
   accept: v.boolean(),
@@ -109,8 +104,8 @@ export const recordSchema = v.strictObject({
   trace: v.optional(trace),
 });
 export type ProposalRecord = v.InferOutput<typeof recordSchema>;
-export type SeatRecord = ProposalRecord['participants'][number];
-export type VoteRecord = NonNullable<SeatRecord['vote']>;
+export type ParticipantRecord = ProposalRecord['participants'][number];
+export type VoteRecord = NonNullable<ParticipantRecord['vote']>;
 
 export const pageSchema = v.strictObject({
   proposals: v.array(v.strictObject({ id: v.string(), number: v.number() })),

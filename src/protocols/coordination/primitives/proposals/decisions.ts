@@ -59,7 +59,7 @@ function tallyOf(record: ProposalRecord): Tally {
       .map((choice) => ({
         value: decode(choice.value ?? record.proposal),
         count: choice.count,
-        agents: choice.seats.map(({ agent }) => agent),
+        agents: choice.voters.map(({ agent }) => agent),
       })),
   };
 }

@@ -191,7 +191,7 @@ export interface Proposals {
   ): Promise<readonly Proposal[]>;
   /**
    * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
-   * are kept for ten minutes, or less if there are very many.
+   * are kept for ten minutes, or less if storage is short.
    *
    * Throws `NOT_FOUND` (unknown or no longer stored), `NOT_SETTLED` (still open after `timeoutMs`), or `NO_QUORUM`.
    */

@@ -6,7 +6,7 @@ import type { AgentId } from '../../../../base/value.ts';
 import { type ErrorMessages, parseReply } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { maxOpen, type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
+import { type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
 import { accepted } from './refusals.ts';
 
 /** Resolves with the record, or with undefined if the proposal does not exist or is no longer stored. */
@@ -24,7 +24,7 @@ export async function fetchRecord(
 export async function listOpen(
   tools: CoordinationTools,
   filter: { readonly agent?: AgentId | undefined; readonly node?: NodeId | undefined; readonly prefix?: string },
-  limit = maxOpen,
+  limit = Number.POSITIVE_INFINITY,
   options?: OrderingOptions,
 ): Promise<string[]> {
   const wanted = {

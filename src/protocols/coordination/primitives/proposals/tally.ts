@@ -4,23 +4,24 @@
  * A value is accepted once its votes meet the rule and exceed half of the weight in every named zone. A proposal is
  * rejected once no value can achieve that any more.
  */
+import { hash } from 'node:crypto';
 import { quorum } from '../../../pbft/quorum.ts';
-import type { SeatRecord } from './commands.ts';
+import type { ParticipantRecord, VoteRecord } from './commands.ts';
 import type { DecisionRule } from './proposals.ts';
 
 export interface Countable {
   readonly rule: DecisionRule;
   readonly zones: readonly string[];
-  readonly participants: readonly SeatRecord[];
+  readonly participants: readonly ParticipantRecord[];
 }
 
-export interface Need {
+export interface Threshold {
   readonly counts: 'weight' | 'participants';
   readonly needed: number;
   readonly total: number;
 }
 
-export function quotaClassOf(rule: DecisionRule, participants: readonly { readonly weight: number }[]): Need {
+export function thresholdOf(rule: DecisionRule, participants: readonly { readonly weight: number }[]): Threshold {
   const heads = participants.length;
   const weight = participants.reduce((sum, one) => sum + one.weight, 0);
   if (rule === 'majority') return { counts: 'weight', needed: Math.floor(weight / 2) + 1, total: weight };
@@ -35,7 +36,7 @@ export function ruleProblem(
   rule: DecisionRule,
   participants: readonly { readonly weight: number }[],
 ): { readonly minimum: number; readonly actual: number; readonly f?: number } | 'too-heavy' | undefined {
-  const { total } = quotaClassOf(rule, participants);
+  const { total } = thresholdOf(rule, participants);
   if (typeof rule === 'string') return undefined;
   if ('weighted' in rule) return rule.weighted > total ? 'too-heavy' : undefined;
   const minimum = 'quorum' in rule ? rule.quorum : 3 * rule.byzantine + 1;
@@ -47,10 +48,10 @@ export interface ChoiceCount {
   /** The encoded value, or undefined for the unchanged proposal. */
   readonly value: Uint8Array | undefined;
   count: number;
-  readonly seats: SeatRecord[];
+  readonly voters: ParticipantRecord[];
 }
 
-export interface Count extends Need {
+export interface Count extends Threshold {
   /** In the order of the participants. */
   readonly choices: readonly ChoiceCount[];
   readonly rejected: number;
@@ -58,61 +59,80 @@ export interface Count extends Need {
 }
 
 export function count(proposal: Countable): Count {
-  const need = quotaClassOf(proposal.rule, proposal.participants);
+  const threshold = thresholdOf(proposal.rule, proposal.participants);
   const choices = new Map<string, ChoiceCount>();
   let rejected = 0;
   let missing = 0;
-  for (const seat of proposal.participants) {
-    const amount = need.counts === 'weight' ? seat.weight : 1;
-    if (seat.vote === undefined) missing += amount;
-    else if (!seat.vote.accept) rejected += amount;
+  for (const participant of proposal.participants) {
+    const amount = threshold.counts === 'weight' ? participant.weight : 1;
+    if (participant.vote === undefined) missing += amount;
+    else if (!participant.vote.accept) rejected += amount;
     else {
-      const { value } = seat.vote;
-      const key = value === undefined ? '' : `=${Buffer.from(value).toString('latin1')}`;
-      const choice: ChoiceCount = choices.get(key) ?? { value, count: 0, seats: [] };
+      const { value } = participant.vote;
+      const key = keyOf(value);
+      const choice: ChoiceCount = choices.get(key) ?? { value, count: 0, voters: [] };
       choice.count += amount;
-      choice.seats.push(seat);
+      choice.voters.push(participant);
       choices.set(key, choice);
     }
   }
-  return { ...need, choices: [...choices.values()], rejected, missing };
+  return { ...threshold, choices: [...choices.values()], rejected, missing };
 }
 
-export type Verdict =
-  | { readonly kind: 'accepted'; readonly value: Uint8Array | undefined }
-  | { readonly kind: 'rejected' }
-  | { readonly kind: 'open' };
+const keyOf = (value: Uint8Array | undefined): string => (value === undefined ? '' : hash('sha256', value, 'base64'));
 
-export function judge(proposal: Countable): Verdict {
-  const counted = count(proposal);
-  const zones = zoneNeeds(proposal);
-  const winner = counted.choices.find(
-    (choice) =>
-      choice.count >= counted.needed && zones.every((zone) => weightIn(zone.name, choice.seats) >= zone.needed),
-  );
-  if (winner !== undefined) return { kind: 'accepted', value: winner.value };
-  // The empty choice stands for a value without votes so far. It matters only while there is no other choice.
-  const reachable = [...counted.choices, { count: 0, seats: [] }].some(
-    (choice) =>
-      choice.count + counted.missing >= counted.needed &&
-      zones.every((zone) => weightIn(zone.name, choice.seats) + zone.missing >= zone.needed),
-  );
-  return { kind: reachable ? 'open' : 'rejected' };
+/** What the rule counts, followed by the weight in each named zone. */
+export type Amounts = readonly number[];
+
+/** The sums from which the verdict after the next vote follows, without reading the earlier ones. */
+export interface RunningTally {
+  readonly needed: Amounts;
+  /** Of the participants that have not voted. */
+  missing: Amounts;
+  /** The votes for each value. A value that can no longer be accepted may be left out. */
+  readonly choices: Iterable<readonly [key: string, Amounts]> & {
+    get(key: string): Amounts | undefined;
+    set(key: string, amounts: Amounts): void;
+    delete(key: string): void;
+  };
 }
 
-interface ZoneNeed {
-  readonly name: string;
-  readonly needed: number;
-  readonly missing: number;
+export type Verdict = 'open' | 'accepted' | 'rejected';
+
+type Rule = Pick<Countable, 'rule' | 'zones'>;
+
+const amountsOf = ({ rule, zones }: Rule, { weight, zone }: ParticipantRecord): Amounts => [
+  typeof rule === 'string' || 'weighted' in rule ? weight : 1,
+  ...zones.map((name) => (name === zone ? weight : 0)),
+];
+const plus = (a: Amounts, b: Amounts | undefined, sign = 1): Amounts => a.map((n, at) => n + sign * (b?.[at] ?? 0));
+const reaches = (amounts: Amounts, needed: Amounts): boolean => amounts.every((n, at) => n >= (needed[at] as number));
+
+/** Returns the tally of an open proposal, with the votes that it has. */
+export function runningTally(proposal: Countable): RunningTally {
+  const { rule, participants } = proposal;
+  const missing = participants.map((one) => amountsOf(proposal, one)).reduce((sum, one) => plus(sum, one));
+  const ofZones = missing.slice(1).map((weight) => Math.floor(weight / 2) + 1);
+  const tally = { needed: [thresholdOf(rule, participants).needed, ...ofZones], missing, choices: new Map() };
+  for (const one of participants) if (one.vote !== undefined) countVote(tally, proposal, one, one.vote);
+  return tally;
 }
 
-function zoneNeeds({ zones, participants }: Countable): ZoneNeed[] {
-  return zones.map((name) => {
-    const silent = participants.filter((seat) => seat.vote === undefined);
-    return { name, needed: Math.floor(weightIn(name, participants) / 2) + 1, missing: weightIn(name, silent) };
-  });
-}
-
-function weightIn(zone: string, seats: readonly SeatRecord[]): number {
-  return seats.reduce((sum, seat) => (seat.zone === zone ? sum + seat.weight : sum), 0);
+/** Adds a vote to the tally. If the verdict is `accepted`, it is this vote's value that was accepted. */
+export function countVote(tally: RunningTally, rule: Rule, voter: ParticipantRecord, vote: VoteRecord): Verdict {
+  const { needed, choices } = tally;
+  const amounts = amountsOf(rule, voter);
+  tally.missing = plus(tally.missing, amounts, -1);
+  if (vote.accept) {
+    const key = keyOf(vote.value);
+    const votes = plus(amounts, choices.get(key));
+    if (reaches(votes, needed)) return 'accepted';
+    choices.set(key, votes);
+  }
+  if (reaches(tally.missing, needed)) return 'open';
+  for (const [key, votes] of choices) {
+    if (reaches(plus(votes, tally.missing), needed)) return 'open';
+    choices.delete(key); // It stays out of reach, so no later vote needs to look at it.
+  }
+  return 'rejected';
 }

@@ -117,7 +117,7 @@ export class Voters {
     for (const [agent, voter] of this.#voters) {
       if (asked.has(agent)) continue;
       const mine = record.participants.some(
-        (seat) => seat.agent === agent && seat.node === this.#tools.self && seat.vote === undefined,
+        (one) => one.agent === agent && one.node === this.#tools.self && one.vote === undefined,
       );
       if (mine && this.#asking >= maxAsking) continue; // `#ask` reads again when it ends.
       const question = new AbortController();

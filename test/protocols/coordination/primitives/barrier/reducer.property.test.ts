@@ -138,9 +138,7 @@ describe('any commands', () => {
         let restoredAt: At | undefined;
         for (const [index, todo] of steps.entries()) {
           if (index === cut % (steps.length + 1)) {
-            restored = new Table();
-            restored.machine.restore(table.machine.snapshot());
-            restored.time = table.time;
+            restored = table.restored();
             restoredAt = new At(restored, at.ref.epoch);
           }
           const answer = run(table, at, todo);

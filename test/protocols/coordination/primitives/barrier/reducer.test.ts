@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
-import { At, identityOf, Table } from './table.ts';
+import { tagOf } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
+import { At, identityOf, nobody, Table } from './table.ts';
 
 const nodes = [0, 1, 2, 3, 4].map(identityOf);
 const [n0, n1, n2, n3] = nodes.map(({ id }) => id) as [
@@ -314,13 +316,30 @@ describe('bounds', () => {
     expect(at.arrive(n0, 'y')).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('places of all barriers together are bounded', () => {
-    const table = new Table();
-    for (let n = 0; n < 48; n++) table.open({ id: `big${n}`, participants: 1_024 });
-    expect(() => table.open({ id: 'one too many', participants: 1_024 })).toThrow(/LIMIT_EXCEEDED/);
-    table.open({ id: 'small', participants: 2 });
+  test('there is no limit on the participants of all barriers, and a large one is deleted in portions', () => {
+    const { table, at } = set({ participants: 1_024 });
+    for (let n = 0; n < 60; n++) table.open({ id: `big${n}`, participants: 1_024 });
+    for (at.generation = 1; at.generation <= 2; at.generation++) for (let n = 0; n < 1_024; n++) at.arrive(n0, `${n}`);
     table.pass(3_600_000);
-    table.open({ id: 'one too many', participants: 1_024 });
+    expect(at.status()).toMatchObject({ code: 'NOT_FOUND' });
+    expect(table.machine.storedBytes).toBeGreaterThan(0);
+    while (table.machine.nextDeadline() !== undefined) table.pass(1);
+    expect(table.machine.storedBytes).toBe(0);
+  });
+
+  test('at a full quota, no barrier is created, and the others can be passed and keep their generation', () => {
+    const table = new Table({ quotaBytes: 20_000 });
+    const options = { id: 'b', participants: ['x', 'y'] };
+    const at = new At(table, table.open(options));
+    expect(() => {
+      for (let n = 0; n < 1_000; n++) table.open({ id: `idle${n}`, participants: 2 });
+    }).toThrow(/"what":"storage"/);
+    at.arrive(n0, 'x');
+    const reopen = { kind: 'barrier.open', id: 'b', terms: termsFromOptions(options), nonce: new Uint8Array(16) };
+    expect(table.submit(nobody, { ...reopen, homes: [n0, n1].map(tagOf) })).toMatchObject({ disputed: 0 });
+    expect(at.arrive(n1, 'y')).toMatchObject({ outcome: { opened: true } });
+    table.pass(3_599_999);
+    expect(at.status()).toMatchObject({ generation: 2 });
   });
 
   test('the largest list of names can be told, missed and shown in conflict', () => {

@@ -5,7 +5,11 @@ import { createIdentity, type Identity } from '../../../../../src/base/identity/
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
-import { CoordinationMachine, tickCommand } from '../../../../../src/protocols/coordination/machine/machine.ts';
+import {
+  CoordinationMachine,
+  type MachineStorage,
+  tickCommand,
+} from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import {
@@ -13,6 +17,7 @@ import {
   type VerifySignature,
 } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 export const verify: VerifySignature = (node, bytes, signature) => {
   const raw = publicKeyFromNodeId(node);
@@ -25,12 +30,25 @@ const nonce = new Uint8Array(16).fill(7);
 export type Reply = { readonly [key: string]: unknown };
 
 export class Table {
-  readonly machine = new CoordinationMachine([new BarrierReducer(verify)]);
+  readonly machine: CoordinationMachine;
   readonly events: unknown[] = [];
   time = 1_000_000;
   /** Default: the client of each command. */
   validators: readonly NodeId[] | undefined;
   #seq = 0;
+
+  constructor(storage?: MachineStorage) {
+    this.machine = new CoordinationMachine([new BarrierReducer(verify)], undefined, storage);
+  }
+
+  /** Returns a table that has read this one's state back, as after a restart. */
+  restored(): Table {
+    const snapshot = this.machine.snapshot();
+    const copy = new Table({ tree: new RowTree(this.machine.tree.store) });
+    copy.machine.restore(snapshot);
+    copy.time = this.time;
+    return copy;
+  }
 
   /** The answer as the client reads it: the value, or `{ code, … }`. */
   submit(client: NodeId, command: { readonly kind: string; readonly [key: string]: unknown }): Reply {
@@ -41,9 +59,9 @@ export class Table {
     this.#seq += 1;
     const context = { seq: this.#seq, time: this.time, client, validators: this.validators ?? [client] };
     const answer = read(this.machine.apply(command, context));
-    for (const { payload } of this.machine.takeEvents()) {
+    for (const { topic, payload } of this.machine.takeEvents()) {
       const decoded = decodePayload(payload);
-      if (decoded.ok) this.events.push(decoded.value);
+      if (decoded.ok && topic.startsWith('barrier/')) this.events.push(decoded.value);
     }
     return answer;
   }

@@ -3,11 +3,9 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { ProposalRecord } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import type { DecisionRule } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
-import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { count, judge, quotaClassOf } from '../../../../../src/protocols/coordination/primitives/proposals/tally.ts';
+import { count, thresholdOf } from '../../../../../src/protocols/coordination/primitives/proposals/tally.ts';
 import { node, openCommand, seat, Table } from './table.ts';
 
 interface Step {
@@ -116,6 +114,22 @@ it('tallies follow from the votes, decisions from the tallies, and nothing decid
   );
 });
 
+/** Applies the rule to all votes at once, which the reducer never does. */
+function judge(record: ProposalRecord): { kind: string; value?: Uint8Array | undefined } {
+  const { choices, needed, missing } = count(record);
+  const weight = (zone: string, all: ProposalRecord['participants']): number =>
+    all.reduce((sum, one) => (one.zone === zone ? sum + one.weight : sum), 0);
+  const holdsZones = (voters: ProposalRecord['participants']): boolean =>
+    record.zones.every((zone) => 2 * weight(zone, voters) > weight(zone, record.participants));
+  const winner = choices.find((one) => one.count >= needed && holdsZones(one.voters));
+  if (winner !== undefined) return { kind: 'accepted', value: winner.value };
+  const silent = record.participants.filter(({ vote }) => vote === undefined);
+  const isReachable = [...choices, { count: 0, voters: [] }].some(
+    (one) => one.count + missing >= needed && holdsZones([...one.voters, ...silent]),
+  );
+  return { kind: isReachable ? 'open' : 'rejected' };
+}
+
 function expectSound(record: ProposalRecord, time: number): void {
   const { state, value, participants, rule: asked } = record;
   const verdict = judge(record);
@@ -127,7 +141,7 @@ function expectSound(record: ProposalRecord, time: number): void {
   const counted = count(record);
   const chosen = counted.choices.reduce((sum, choice) => sum + choice.count, 0);
   expect(chosen + counted.rejected + counted.missing).toBe(counted.total);
-  expect(quotaClassOf(asked, participants).needed).toBeLessThanOrEqual(counted.total);
+  expect(thresholdOf(asked, participants).needed).toBeLessThanOrEqual(counted.total);
 }
 
 it('a vote for an agent that is counted came from its node', () => {
@@ -156,12 +170,11 @@ it('two replicas fed alike are alike, one of them restored from a snapshot on th
   fc.assert(
     fc.property(steps, fc.nat(50), (all, at) => {
       const one = new Table();
-      const other = new Table();
+      let other = new Table();
       all.forEach((step, index) => {
         if (index === at) {
           const snapshot = other.machine.snapshot();
-          other.machine = new CoordinationMachine([new ProposalsReducer()]);
-          other.machine.restore(snapshot);
+          other = other.restored();
           expect(other.machine.snapshot()).toEqual(snapshot);
         }
         expect(play(other, step)).toEqual(play(one, step));
@@ -204,7 +217,7 @@ it('with byzantine: f, no f liars can have two values accepted, whatever the ord
       const honest = Array.from({ length: n - f }, flip);
       const accepted = [true, false].filter((value) => {
         const votes = honest.filter((mine) => mine === value).length + f;
-        return votes >= quotaClassOf({ byzantine: f }, Array(n).fill({ weight: 1 })).needed;
+        return votes >= thresholdOf({ byzantine: f }, Array(n).fill({ weight: 1 })).needed;
       });
       expect(accepted.length).toBeLessThanOrEqual(1);
     }),

@@ -2,16 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
   keepDecidedMs,
-  maxBytesPerNode,
-  maxDecided,
-  maxOpenPerNode,
   maxParticipants,
   voteBytes,
 } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
-import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
+import { countRowAccess } from '../../machine/row-access.ts';
 import { answerIn, node, openCommand, Table } from './table.ts';
 
 const three = ['ann@0', 'bob@1', 'cem@2'];
@@ -258,43 +254,44 @@ describe('bounds', () => {
     expect(table.machine.nextDeadline()).toBeUndefined();
   });
 
-  it('keeps so many decisions and no more', () => {
+  it('has no limit of its own on how many are open, and ends a page that has looked at too many', () => {
     const table = new Table();
-    for (let index = 0; index <= maxDecided; index++) {
-      table.open({ id: `p${index}`, participants: ['ann@0'] });
-      table.vote('ann@0 yes', `p${index}`);
+    for (let index = 0; index < 1_100; index++) {
+      expect(table.open({ id: `p${index}`, participants: [`ann@${index < 1_099 ? 0 : 1}`] })).toBe('open');
     }
-    expect([table.state('p0'), table.state('p1'), table.state(`p${maxDecided}`)]).toEqual([
-      'unknown',
-      'accepted',
-      'accepted',
-    ]);
+    const filter = { agent: 'ann', node: node(1) };
+    const page = table.query({ kind: 'proposals.list', ...{ ...filter, after: 0 } });
+    expect(page).toEqual({ ok: true, value: { proposals: [], more: true, after: 1_000 } });
+    expect(table.listed({ ...filter, after: 1_000 })).toEqual(['p1099']);
   });
 
-  it('refuses more open proposals of one node, not of another', () => {
-    const table = new Table();
-    for (let index = 0; index < maxOpenPerNode; index++) table.open({ id: `p${index}`, participants: ['ann@0'] });
-    expect(table.open({ id: 'q', participants: ['ann@0'] })).toBe('LIMIT_EXCEEDED');
-    expect(table.open({ id: 'q', participants: ['ann@0'] }, 1)).toBe('open');
-  });
-
-  it('bounds the bytes of one node, and makes room for open ones by forgetting decisions', () => {
-    const table = new Table();
-    const proposal = 'x'.repeat(30_000);
+  it('at a full quota refuses new ones, decides the open ones, and keeps each decision for a minute', () => {
+    const table = new Table({ quotaBytes: 50_000 });
+    const open = (id: string) => table.answer(0, openCommand({ id, participants: three, deadlineMs: 600_000 }));
     let opened = 0;
-    while (table.open({ id: `p${opened}`, participants: ['ann@0'], proposal }) === 'open') opened += 1;
-    expect(opened).toBe(Math.floor(maxBytesPerNode / 30_681)); // Room of one proposal: value, agent, fixed costs.
-    // Decided, they are no longer charged to the node; when all memory is used, the oldest go.
-    for (let round = 0; round < 6; round++) {
-      for (let index = 0; index < opened; index++) {
-        const id = `r${round}-${index}`;
-        expect(table.open({ id, participants: ['ann@0'], proposal }, 1)).toBe('open');
-        table.vote('ann@0 yes', id);
-      }
-    }
-    expect(table.state('r0-0')).toBe('unknown');
-    expect(table.state(`r5-${opened - 1}`)).toBe('accepted');
-    expect(table.state('p0')).toBe('open');
+    while (open(`p${opened}`).ok) opened += 1;
+    expect(open('more')).toMatchObject({ code: 'LIMIT_EXCEEDED', data: { what: 'storage' } });
+    // Values go on into the reserve, and plain votes beyond it.
+    let filled = 0;
+    while (table.vote(`ann@0 ${'x'.repeat(3_000)}`, `p${filled}`) === 'open') filled += 1;
+    expect(table.machine.storedBytes).toBeGreaterThan(70_000);
+    for (let index = 0; index < opened; index++) expect(table.vote('bob@1 yes', `p${index}`)).toBe('open');
+    expect(table.vote('cem@2 yes', 'p0')).toBe('accepted');
+    table.pass(59_999);
+    expect(table.state('p0')).toBe('accepted');
+    table.pass(1);
+    expect([table.state('p0'), table.state('p1')]).toEqual(['unknown', 'open']);
+  });
+
+  it('reads and writes no more rows for a late vote than for an early one', () => {
+    const table = new Table();
+    const participants = Array.from({ length: maxParticipants }, (_, at) => `a${at}`);
+    table.open({ participants, rule: { quorum: 100 } });
+    const touched = countRowAccess(table.machine);
+    // All differ, so that the proposal is rejected in the end. The last votes come too late.
+    const costs = participants.map((agent) => [table.vote(`${agent}@0 for ${agent}`), touched()] as const);
+    expect(costs.filter(([, rows]) => rows > 20).map(([state]) => state)).toEqual(['rejected']);
+    expect(costs.at(-1)?.[0]).toBe('NOT_PERMITTED decided');
   });
 
   it('gives each voter its part of the room for values', () => {
@@ -359,11 +356,8 @@ describe('snapshots', () => {
     table.vote('ann@0 other', 'a');
     table.vote('ann@0 other', 'c');
     const snapshot = table.machine.snapshot();
-    const copy = new Table();
-    copy.machine = new CoordinationMachine([new ProposalsReducer()]);
-    copy.machine.restore(snapshot);
+    const copy = table.restored();
     expect(copy.machine.snapshot()).toEqual(snapshot);
-    copy.time = table.time;
     for (const one of [table, copy]) {
       one.vote('bob@1 other', 'a');
       one.vote('ann@0 yes', 'b');

@@ -7,6 +7,7 @@ import type { Answer } from '../../../../../src/protocols/coordination/machine/c
 import {
   CoordinationMachine,
   type MachineEvent,
+  type MachineStorage,
   tickCommand,
 } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
@@ -15,6 +16,7 @@ import {
 } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import type { DecisionRule } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const nodes = new Map<number, NodeId>();
 
@@ -52,10 +54,25 @@ export const openCommand = ({ id = 'p', participants, proposal = 'plan', rule, z
 });
 
 export class Table {
-  machine = new CoordinationMachine([new ProposalsReducer()]);
+  readonly machine: CoordinationMachine;
   readonly events: MachineEvent[] = [];
   time = 1_000_000;
   #seq = 0;
+
+  constructor(storage?: MachineStorage) {
+    this.machine = new CoordinationMachine([new ProposalsReducer()], undefined, storage);
+  }
+
+  /** Returns a table that has read this one's state back, as after a restart. */
+  restored(): Table {
+    const snapshot = this.machine.snapshot();
+    const copy = new Table({ tree: new RowTree(this.machine.tree.store) });
+    copy.machine.restore(snapshot);
+    copy.time = this.time;
+    copy.#seq = this.#seq;
+    copy.events.push(...this.events);
+    return copy;
+  }
 
   /** `ok …` or the code and reason of a refusal. */
   submit(client: number, command: { readonly kind: string }): string {
