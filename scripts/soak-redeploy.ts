@@ -22,7 +22,7 @@ if (obstacle !== undefined) {
 }
 const folder = mkdtempSync(join(tmpdir(), 'quorate-redeploy-'));
 const installs = resolve(values.installs ?? folder);
-const [released, head] = [await installRelease('bfe389bf', installs), await installHead(installs)];
+const [released, head] = [await installRelease('40d65591', installs), await installHead(installs)];
 const hosts = await Hosts.create(3);
 const mesh = new Deployment(hosts, folder);
 const all = mesh.services;

@@ -1,13 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
-import { oldestNode, tooOld, version } from '../../src/base/version.ts';
+import { formats, oldestNode, tooOld, version } from '../../src/base/version.ts';
+import { wireVersions } from '../../src/p2p/admission/handshake.ts';
+import { newestFormat } from '../../src/protocols/coordination/machine/snapshot.ts';
 
 it('the package says of itself what its manifest says', () => {
   expect({ version, node: `^${oldestNode} || >=23.4.0` }).toEqual({
     version: manifest.version,
     node: manifest.engines.node,
   });
+});
+
+it('the formats that it shows are those that it has', () => {
+  expect(formats).toEqual({ wire: wireVersions.max, state: newestFormat });
 });
 
 it.each(['README.md', 'docs/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {

@@ -1,32 +1,35 @@
-/** Agents and their states pass between nodes of the last release and of this one, and come from older disks. */
+/** Saved states of agents pass between releases: in a mesh with 40d65591, and on disk from bfe389bf. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
-import { releasedPackage } from './releases.ts';
+import { type Release, releasedPackage } from './releases.ts';
 
-const releases = new Map<string, typeof createMesh>();
-
-beforeAll(async () => {
-  for (const commit of ['bfe389bf', '40d65591'] as const) {
-    const entry = pathToFileURL(join(await releasedPackage(commit), 'dist/index.js'));
-    releases.set(commit, (await import(/* @vite-ignore */ entry.href)).createMesh);
-  }
-}, 900_000);
-
-async function released(options: MeshOptions, commit = '40d65591'): Promise<Mesh> {
-  const mesh = await (releases.get(commit) as typeof createMesh)({ mode: 'cluster', logger: quiet, ...options });
+async function released(options: MeshOptions, release: Release = '40d65591'): Promise<Mesh> {
+  const entry = pathToFileURL(join(await releasedPackage(release), 'dist/index.js'));
+  const create: typeof createMesh = (await import(entry.href)).createMesh;
+  const mesh = await create({ mode: 'cluster', logger: quiet, ...options });
   onTestFinished(() => mesh.stop());
   return mesh;
 }
 
-it('disks without a report of the supervisor show which node stopped last', async () => {
+it('an agent moves between the versions, and goes on when its node stops', async () => {
+  const old = hostCounters(await released({}));
+  expect(await add(old)).toBe(1);
+  const present = hostCounters(await node({ bootstrap: [addressOf(old)] }));
+  await present.agents.move('counter/x', { to: present.id });
+  expect(await add(old)).toBe(2);
+  await present.stop();
+  expect(await add(old)).toBe(3);
+});
+
+it.each(['bfe389bf', '40d65591'] as const)('the disks of %s show which node stopped last', async (release) => {
   const [early, late] = [{ dataDir: await directory() }, { dataDir: await directory() }];
-  let first = hostCounters(await released(early, 'bfe389bf'));
+  let first = hostCounters(await released(early, release));
   expect(await add(first)).toBe(1);
-  const last = hostCounters(await released({ ...late, bootstrap: [addressOf(first)] }, 'bfe389bf'));
+  let last = hostCounters(await released({ ...late, bootstrap: [addressOf(first)] }, release));
   await meet(first, last);
   await last.agents.move('counter/x', { to: last.id });
   await first.stop();
@@ -35,40 +38,106 @@ it('disks without a report of the supervisor show which node stopped last', asyn
 
   first = hostCounters(await node(early));
   await expect(add(first, 500)).rejects.toThrow('until it has heard from');
-  hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
+  last = hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
   expect(await add(first)).toBe(3);
 });
 
-type Notes = { append(length: number): number };
+type Notes = { set(length: number): Promise<void>; length(): number };
 
-function hostNotes(mesh: Mesh, options: AgentKindOptions<string>): Mesh {
-  const notes = ({ state = '', save }: AgentContext<string>) => ({
-    async append(length: number) {
-      state += 'x'.repeat(length);
-      await save(state);
-      return state.length;
+function hostNotes(mesh: Mesh): Mesh {
+  mesh.agents.define('notes', ({ state = '', save }: AgentContext<string>) => ({
+    set(length: number) {
+      state = 'x'.repeat(length);
+      return save(state);
     },
-  });
-  mesh.agents.define('notes', notes, options);
+    length: () => state.length,
+  }));
   return mesh;
 }
 
-const kinds: readonly AgentKindOptions<string>[] = [{}, { consistency: 'strong' }, { idleMs: 60_000 }];
+function hostTallies(mesh: Mesh, options: Pick<AgentKindOptions, 'idleMs' | 'consistency'>): Mesh {
+  const tally = ({ state = 0, save }: AgentContext<number>) => ({
+    async add() {
+      const sum = ++state;
+      await save(sum);
+      return sum;
+    },
+  });
+  mesh.agents.define('tally', tally, options);
+  return mesh;
+}
 
-it.each(kinds)('an agent with %j moves between the versions with small and large states', async (options) => {
-  const old = hostNotes(await released({ coordination: { validators: ['self'], durable: false } }), options);
-  const notesAt = ({ agents }: Mesh) => agents.get<Notes>('notes', 'ada');
-  let length = await notesAt(old).append(1);
-  const present = hostNotes(await node({ bootstrap: [addressOf(old)] }), options);
-  for (const mesh of [old, present]) await expect.poll(() => mesh.agents.plan('notes')[0]?.fitting).toBe(2);
-  for (const more of [10, 100_000]) {
-    for (const host of [present, old]) {
-      await host.agents.move('notes/ada', { to: host.id });
-      length += more;
-      expect(await notesAt(host).append(more)).toBe(length);
-    }
+const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x').add();
+const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
+
+describe.each([
+  ['40d65591', released],
+  ['today', node],
+])('with a validator of %s', (_, start) => {
+  async function bothVersions(host: (mesh: Mesh) => Mesh): Promise<[old: Mesh, present: Mesh]> {
+    const validator = await start({ dataDir: await directory(), coordination: { validators: ['self'] } });
+    const options = { bootstrap: [addressOf(validator)] };
+    const [old, present] = [host(await released(options)), host(await node(options))];
+    await meet(old, present);
+    return [old, present];
   }
-  await present.agents.move('notes/ada', { to: present.id });
-  await present.stop();
-  expect(await notesAt(old).append(0)).toBe(length);
+
+  it('a large state follows its agent from each version to the other', async () => {
+    const [old, present] = await bothVersions(hostNotes);
+    const notes = await present.agents.start<Notes>('notes', { id: 'ada' });
+    await expect.poll(() => present.agents.plan('notes')[0]?.fitting).toBe(2);
+    await notes.set(100_000);
+    for (const [index, { id }] of [old, present, old].entries()) {
+      await present.agents.move('ada', { to: id });
+      expect(await notes.length()).toBe(100_000 + index);
+      await notes.set(100_001 + index);
+    }
+  });
+
+  it.each([{ consistency: 'strong' }, { idleMs: 60_000 }] as const)(
+    'so does one with %o, which the validators keep',
+    async (options) => {
+      const [old, present] = await bothVersions((mesh) => hostTallies(mesh, options));
+      expect(await addTally(old)).toBe(1);
+      await expect.poll(() => present.agents.plan('tally')[0]?.fitting).toBe(2);
+      for (const [index, { id }] of [present, old, present].entries()) {
+        await present.agents.move('tally/x', { to: id });
+        expect(await addTally(old)).toBe(index + 2);
+      }
+      expect((await Array.fromAsync(present.agents.saved())).map(({ id }) => id)).toEqual(['tally/x']);
+      await present.stop();
+      expect(await addTally(old)).toBe(5);
+    },
+  );
+
+  it.each([0, 1])('an agent that has slept on one version wakes on the other (%i)', async (first) => {
+    const nodes = await bothVersions((mesh) => mesh);
+    const [one, other] = first === 0 ? nodes : [nodes[1], nodes[0]];
+    hostTallies(one, { idleMs: 20 });
+    expect(await addTally(other)).toBe(1);
+    await expect.poll(() => isAwake(one)).toBe(false);
+    expect(await addTally(other)).toBe(2);
+    await one.stop();
+    hostTallies(other, { idleMs: 20 });
+    expect(await addTally(other)).toBe(3);
+  });
 });
+
+it.each([
+  [{ consistency: 'strong' }, { consistency: 'strong' }],
+  [{}, { idleMs: 20 }],
+] as const)(
+  'an agent of bfe389bf with %o goes on with %o, and the validators keep its state',
+  async (before, after) => {
+    const options: MeshOptions = { dataDir: await directory(), coordination: { validators: ['self'] } };
+    const old = hostTallies(await released(options, 'bfe389bf'), before);
+    expect(await addTally(old)).toBe(1);
+    await old.stop();
+    const upgraded = hostTallies(await node(options), after);
+    expect(await addTally(upgraded)).toBe(2);
+    await upgraded.stop();
+    const again = hostTallies(await node(options), after);
+    expect(await addTally(again)).toBe(3);
+    expect((await Array.fromAsync(again.agents.saved())).map(({ id }) => id)).toEqual(['tally/x']);
+  },
+);

@@ -33,7 +33,7 @@ const script = [
   ...['breakers reset fuse', 'limits', 'monitors'],
 ];
 
-const more: Partial<Record<Release, readonly string[]>> = {
+const more: Readonly<Record<Release, readonly string[]>> = {
   d54ad5b0: [
     // In every release, the deadline of a proposal also limits the commit that opens it.
     ...['query capabilities=judging', 'query capabilities=none', 'lock inspect held', 'lock inspect free'],
@@ -52,6 +52,17 @@ const more: Partial<Record<Release, readonly string[]>> = {
       'workflows',
     ],
     ...['map set m k 1', 'map get m k', 'tasks add q 1', 'tasks'],
+  ],
+  '40d65591': [
+    ...['storage', 'schedules', 'streams', 'agents saved', 'tasks add later 1 --key k', 'tasks get later k'],
+    ...[
+      'tasks pause later',
+      'tasks groups later',
+      'tasks resume later',
+      'tasks cancel later k',
+      'tasks delete later k',
+    ],
+    ...['lock show held', 'lock list', 'claims', 'counter c', 'workflows'],
   ],
 };
 
@@ -99,13 +110,20 @@ async function factsOf(program: string, lines: readonly string[]): Promise<strin
   return [...new Set([...fieldsOf(ready).map((field) => `up: ${field}`), ...facts])];
 }
 
-test.each(releases)('%s', { timeout: 1_200_000 }, async (release) => {
-  const lines = [...script, ...(more[release] ?? [])];
-  const released = await factsOf(join(await releasedPackage(release), 'dist/cli/main.js'), lines);
-  expect(
-    released.filter((fact) => fact.endsWith('exit 2')),
-    'lines that the release does not understand',
-  ).toEqual([]);
-  const today = new Set(await factsOf(cli, lines));
-  expect(released.filter((fact) => !today.has(fact))).toEqual([]);
+test('of every release', { timeout: 1_200_000 }, async () => {
+  const today = new Set(await factsOf(cli, [...script, ...new Set(releases.flatMap((release) => more[release]))]));
+  for (const release of releases) {
+    const released = await factsOf(join(await releasedPackage(release), 'dist/cli/main.js'), [
+      ...script,
+      ...more[release],
+    ]);
+    const misunderstood = released.filter((fact) => fact.endsWith('exit 2'));
+    expect.soft(misunderstood, `lines that ${release} does not understand`).toEqual([]);
+    expect
+      .soft(
+        released.filter((fact) => !today.has(fact)),
+        `facts of ${release}`,
+      )
+      .toEqual([]);
+  }
 });

@@ -51,8 +51,11 @@ async function suitesOf(release: Release): Promise<Suites> {
   for (const one of [...tooLarge[release], ...(release === 'bfe389bf' ? [ofErrors] : [])])
     edit(join(sources.folder, 'src/conformance'), one);
   for (const [path, names] of [
-    ['src/errors.ts', 'QuorateError, isQuorateError'],
-    ['src/protocols/coordination/state-machines/define.ts', 'defineStateMachine'],
+    [release === '40d65591' ? 'src/base/errors.ts' : 'src/errors.ts', 'QuorateError, isQuorateError'],
+    [
+      `src/protocols/coordination/${release === '40d65591' ? 'primitives/' : ''}state-machines/define.ts`,
+      'defineStateMachine',
+    ],
   ] as const) {
     const [file, index] = [join(sources.folder, path), pathToFileURL(join(root, 'src/index.ts'))];
     renameSync(file, `${file}.released.ts`);

@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { defineStateMachine, Mesh } from '../../src/index.ts';
 
-const hourMs = 3_600_000;
-const patient = { timeoutMs: 120_000 };
+export const hourMs = 3_600_000;
+export const longWait = { timeoutMs: 120_000 };
 const metadata = { capabilities: [] };
 const odd = { when: new Date(1_234_567), big: 2n ** 70n, byKey: new Map([[1, 'ü']]), half: 0.5, tenth: 0.1, no: null };
 
@@ -26,8 +26,8 @@ export interface Node {
   readonly ledger: ReturnType<typeof defineLedger>;
 }
 
-async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (const end = performance.now() + patient.timeoutMs; performance.now() < end; await pause(10)) {
+export async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
+  for (const end = performance.now() + longWait.timeoutMs; performance.now() < end; await pause(10)) {
     const found = await read();
     if (found) return found;
   }
@@ -35,7 +35,7 @@ async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
 }
 
 /** For a call that still waits when its process ends. Any other failure ends the process. */
-function leave(waiting: Promise<unknown>): void {
+export function leave(waiting: Promise<unknown>): void {
   waiting.catch((error) => assert.equal(error.code, 'STOPPED', error));
 }
 
@@ -49,7 +49,7 @@ const gate = (tag: string) => ({ id: `${tag}-gate`, participants: ['early', 'lat
 /** Uses every primitive under names that start with `tag`. */
 async function fill({ mesh, ledger }: Node, tag: string) {
   const { coordination } = mesh;
-  await coordination.counter(tag).add(7, patient);
+  await coordination.counter(tag).add(7, longWait);
   await coordination.sequence(tag).next({ count: 10 });
   const map = coordination.map(tag);
   const first = await map.set('kept', 'first');
@@ -58,7 +58,7 @@ async function fill({ mesh, ledger }: Node, tag: string) {
   await map.delete('gone');
   // It runs once all validators have started.
   const isMissing = (error: { code: string }) => assert.equal(error.code, 'STATE_MACHINE_MISSING');
-  await until(() => coordination.stateMachine(ledger).submit(tag, patient).catch(isMissing));
+  await until(() => coordination.stateMachine(ledger).submit(tag, longWait).catch(isMissing));
   const { float, flag, model } = variablesOf(mesh, tag);
   await Promise.all([float.set(1.25), flag.set(true), model.set('large')]);
 
@@ -79,7 +79,7 @@ async function fill({ mesh, ledger }: Node, tag: string) {
   }
 
   const barrier = await coordination.barrier(gate(tag));
-  await Promise.all(['early', 'late'].map((as) => barrier.arrive({ as, ...patient })));
+  await Promise.all(['early', 'late'].map((as) => barrier.arrive({ as, ...longWait })));
   leave(barrier.arrive({ as: 'early', timeoutMs: hourMs }));
   await until(async () => (await barrier.status()).arrivedCount === 1);
 
@@ -96,7 +96,7 @@ export type Filled = Awaited<ReturnType<typeof fill>>;
 /** A process that stops gives these back, and one that was killed does once it takes another lock. */
 async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Filled): Promise<void> {
   for (const [name, token] of Object.entries(held)) {
-    const holders = (await coordination.inspect(`${tag}-${name}`, patient))?.holders ?? [];
+    const holders = (await coordination.inspect(`${tag}-${name}`, longWait))?.holders ?? [];
     assert.deepEqual(
       holders.map((holder) => [holder.node, holder.token]),
       [[id, token]],
@@ -104,7 +104,7 @@ async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Fi
   }
   assert.equal((await coordination.election(`${tag}-leader`).leader())?.value, tag);
   const barrier = await coordination.barrier(gate(tag));
-  assert.equal((await barrier.arrive({ as: 'late', ...patient })).arrived, 2);
+  assert.equal((await barrier.arrive({ as: 'late', ...longWait })).arrived, 2);
   await coordination.vote(`${tag}-open`, { as: 'bo', accept: true });
   const { accepted, votes } = await coordination.decision(`${tag}-open`);
   assert.deepEqual([accepted, votes[0]?.reason], [true, 'why not']);
@@ -113,7 +113,7 @@ async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Fi
 async function check({ mesh, ledger }: Node, { tag, node, version, held }: Filled): Promise<void> {
   const { coordination } = mesh;
   assert.equal(mesh.id, node);
-  assert.equal(await coordination.counter(tag).add(1, patient), 8);
+  assert.equal(await coordination.counter(tag).add(1, longWait), 8);
   assert.equal(await coordination.sequence(tag).next(), 11);
   assert.deepEqual(await Array.fromAsync(coordination.map(tag).entries()), [{ key: 'kept', value: odd, version }]);
   assert.ok((await coordination.stateMachine(ledger).query(null)).includes(tag));
@@ -132,22 +132,22 @@ async function check({ mesh, ledger }: Node, { tag, node, version, held }: Fille
   const sealed = await coordination.inspectAuction(`${tag}-sealedBidFirstPrice`);
   assert.deepEqual(sealed.bids, [{ agent: `${tag}-bidder`, node }]);
   assert.ok((await (await coordination.barrier(gate(tag))).status()).generation >= 2);
-  await using lock = await coordination.lock(`${tag}-lock`, patient);
+  await using lock = await coordination.lock(`${tag}-lock`, longWait);
   assert.ok(lock.token > held.leader);
 }
 
 /** Runs commands one after the other, each in its own batch. 128 of them reach a checkpoint. Returns the sum. */
 async function count({ mesh }: Node, times: number): Promise<number> {
   const counter = mesh.coordination.counter('count');
-  for (let done = 0; done < times; done++) await counter.add(1, patient);
-  return counter.add(0, patient);
+  for (let done = 0; done < times; done++) await counter.add(1, longWait);
+  return counter.add(0, longWait);
 }
 
 /** Leaves a refusal among the stored replies. Release d54ad5b0 worded it differently. */
 async function beRefused({ mesh }: Node): Promise<void> {
   const counter = mesh.coordination.counter('full');
-  await counter.add(Number.MAX_SAFE_INTEGER, patient);
-  await assert.rejects(counter.add(1, patient), { code: 'LIMIT_EXCEEDED' });
+  await counter.add(Number.MAX_SAFE_INTEGER, longWait);
+  await assert.rejects(counter.add(1, longWait), { code: 'LIMIT_EXCEEDED' });
 }
 
 function defineWork(mesh: Mesh, by: string) {
@@ -164,7 +164,7 @@ async function fillWork({ mesh }: Node): Promise<void> {
   const run = await defineWork(mesh, 'earlier').start(null, { id: 'run' });
   for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
   await mesh.agents.start('keeper', { id: 'keeper' });
-  await mesh.call('keeper', 'saved', { method: 'set', ...patient });
+  await mesh.call('keeper', 'saved', { method: 'set', ...longWait });
   await mesh.coordination.tasks('queue').add({ key: 'open', input: odd });
 }
 
@@ -172,11 +172,11 @@ async function checkWork({ mesh }: Node): Promise<void> {
   const job = defineWork(mesh, 'later');
   // Nobody starts the agent again: the mesh remembers that it should run.
   await until(() => mesh.registry.lookup('keeper')?.node === mesh.id);
-  assert.equal(await mesh.call('keeper', null, { method: 'get', ...patient }), 'saved');
+  assert.equal(await mesh.call('keeper', null, { method: 'get', ...longWait }), 'saved');
   const run = await job.start(null, { id: 'run' });
   await run.approve('go-on', { approved: true, by: 'ada' });
   assert.equal(await run.result(), 'earlier');
-  assert.deepEqual((await mesh.coordination.tasks('queue').take(patient))?.input, odd);
+  assert.deepEqual((await mesh.coordination.tasks('queue').take(longWait))?.input, odd);
 }
 
 const entryOf = (index: number) => `${index}`.padEnd(20_000, `${index}`);
@@ -184,45 +184,45 @@ const entryOf = (index: number) => `${index}`.padEnd(20_000, `${index}`);
 /** Fills a map with entries of 20 kB, and a queue with as many tasks. */
 async function fillRows({ mesh: { coordination } }: Node, entries: number): Promise<void> {
   const indexes = Array.from({ length: entries }, (_, index) => index);
-  await Promise.all(indexes.map((index) => coordination.map('rows').set(`${index}`, entryOf(index), patient)));
+  await Promise.all(indexes.map((index) => coordination.map('rows').set(`${index}`, entryOf(index), longWait)));
   const tasks = indexes.map((input) => ({ key: `${input}`, input }));
-  await coordination.tasks('rows').add(tasks, patient);
+  await coordination.tasks('rows').add(tasks, longWait);
 }
 
 /** Reads the map from this node's own replica, once that has caught up. */
 async function checkRows({ mesh: { coordination } }: Node, entries: number): Promise<void> {
   const map = coordination.map('rows');
-  const mark = await map.set('mark', 0, patient);
-  const local = { consistency: 'local', ...patient } as const;
+  const mark = await map.set('mark', 0, longWait);
+  const local = { consistency: 'local', ...longWait } as const;
   await until(() => coordination.status().replica && coordination.status().copying === undefined);
   await until(async () => (await map.get('mark', local))?.version === mark.version);
   for (let index = 0; index < entries; index++) {
     assert.equal((await map.get(`${index}`, local))?.value, entryOf(index));
-    assert.equal((await coordination.tasks('rows').get(`${index}`, patient))?.input, index);
+    assert.equal((await coordination.tasks('rows').get(`${index}`, longWait))?.input, index);
   }
 }
 
 const largeValue = () => new Uint8Array(createHash('shake256', { outputLength: 8e6 }).digest());
 
 async function fillValue({ mesh }: Node): Promise<void> {
-  await mesh.coordination.map('values').set('large', largeValue(), patient);
+  await mesh.coordination.map('values').set('large', largeValue(), longWait);
 }
 
 async function checkValue({ mesh }: Node): Promise<void> {
-  const found = await mesh.coordination.map<Uint8Array>('values').get('large', patient);
+  const found = await mesh.coordination.map<Uint8Array>('values').get('large', longWait);
   assert.equal(Buffer.compare(found?.value ?? new Uint8Array(), largeValue()), 0);
 }
 
 /** For a hybrid node that reaches no other. */
 async function fillZone({ mesh }: Node) {
-  await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, patient);
+  await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, longWait);
   const { key } = await mesh.outbox.cast('office', odd, { keepMs: hourMs });
   return { node: mesh.id, key };
 }
 
 async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeof fillZone>>): Promise<void> {
   assert.equal(mesh.id, node);
-  assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(patient), 5);
+  assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(longWait), 5);
   assert.deepEqual(
     (await Array.fromAsync(mesh.outbox.list())).map((entry) => entry.key),
     [key],
@@ -235,13 +235,13 @@ async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeo
 /** Votes to add a validator, and returns once the change is in force. */
 async function addValidator({ mesh }: Node, node: string): Promise<void> {
   const { validators } = mesh.coordination;
-  await validators.add(node as Mesh['id'], patient);
+  await validators.add(node as Mesh['id'], longWait);
   await until(() => validators.list().validators.includes(node as Mesh['id']));
 }
 
 async function removeValidator({ mesh }: Node, node: string): Promise<void> {
   const { validators } = mesh.coordination;
-  await validators.remove(node as Mesh['id'], patient);
+  await validators.remove(node as Mesh['id'], longWait);
   await until(() => !validators.list().validators.includes(node as Mesh['id']));
 }
 
@@ -254,14 +254,15 @@ async function notUpgraded({ mesh }: Node): Promise<string[]> {
 }
 
 const findings = async ({ mesh }: Node) => mesh.health().findings;
+const members = async ({ mesh }: Node) => mesh.membership.members();
 
 /** Adds to a counter and takes a lock in turns, and reports each answer, until `stopLoad`. */
 let isLoading = false;
 async function load({ mesh }: Node, name: string): Promise<void> {
   isLoading = true;
   while (isLoading) {
-    const sum = await mesh.coordination.counter(name).add(1, patient);
-    await using lock = await mesh.coordination.lock('contended', { leaseMs: 5_000, ...patient });
+    const sum = await mesh.coordination.counter(name).add(1, longWait);
+    await using lock = await mesh.coordination.lock('contended', { leaseMs: 5_000, ...longWait });
     process.send?.({ answered: { sum, token: lock.token } });
   }
 }
@@ -271,12 +272,11 @@ async function stopLoad(): Promise<void> {
 
 /** Returns the counter of `load`, and a new token. */
 async function afterLoad({ mesh }: Node, name: string) {
-  await using lock = await mesh.coordination.lock('contended', patient);
-  return { sum: await mesh.coordination.counter(name).get(patient), token: lock.token };
+  await using lock = await mesh.coordination.lock('contended', longWait);
+  return { sum: await mesh.coordination.counter(name).get(longWait), token: lock.token };
 }
 
-/** What a test can ask a node to do. */
-export const steps = {
+export const contentSteps = {
   fill,
   checkHeld,
   check,
@@ -298,4 +298,5 @@ export const steps = {
   status,
   notUpgraded,
   findings,
+  members,
 };

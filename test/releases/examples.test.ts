@@ -5,7 +5,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -37,17 +37,25 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   '40d65591': [],
 };
 
-/** The check `examples` runs such an example already. One that loads other files of its folder may differ in those. */
-function isAsToday(project: string, example: string): boolean {
-  const [released, today] = [readFileSync(join(project, example), 'utf8'), join(root, 'examples', example)];
-  return existsSync(today) && readFileSync(today, 'utf8') === released && !released.includes("'./");
+/** Returns the text of an example, and of the files that it names. */
+function wholeText(file: string, seen = new Set<string>()): string {
+  if (seen.has(file) || !existsSync(file)) return '';
+  seen.add(file);
+  const own = readFileSync(file, 'utf8');
+  const named = [...own.matchAll(/['"`]([\w./-]+\.(?:ts|js|mjs|json|py|html))['"`]/g)];
+  return own + named.map(([, path = '']) => wholeText(join(dirname(file), path), seen)).join('');
 }
 
-describe.each(releases)('%s', (release) => {
+/** An example that has not changed runs once. `npm run examples` runs those of today. */
+const covered = new Set(globSync(join(root, 'examples/*.ts')).map((file) => wholeText(file)));
+
+describe.each(releases.toReversed())('%s', (release) => {
   const sources = sourcesOf(release, 'examples', 'tsconfig.json');
   afterAll(() => sources[Symbol.dispose]());
   const project = join(sources.folder, 'examples');
   const examples = globSync('*.ts', { cwd: project }).sort();
+  const toRun = examples.filter((example) => !covered.has(wholeText(join(project, example))));
+  for (const example of toRun) covered.add(wholeText(join(project, example)));
   for (const one of forAnySpeed[release]) edit(project, one);
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules/quorate'), 'junction');
@@ -66,7 +74,7 @@ describe.each(releases)('%s', (release) => {
     expect(stdout).toBe('');
   });
 
-  test.each(examples.filter((example) => !isAsToday(project, example)))('%s runs', async (example) => {
+  test.each(toRun)('%s runs', async (example) => {
     const state = mkdtempSync(join(sources.folder, 'state-'));
     const env = { ...process.env, NODE_OPTIONS: execArgv.join(' '), QUORATE_STATE_DIR: state };
     const child = spawn(process.execPath, [example], {

@@ -1,14 +1,14 @@
-/** The layout of the data directory did not change with format 6. So bfe389bf itself must know when it cannot go on. */
+/** The layout of the data directory did not change with formats 6 and 7. So a release itself must know when it cannot go on. */
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { realClock } from '../../src/base/runtime/clock.ts';
 import { documentsIn } from '../../src/node/files/document-file.ts';
 import { DocumentStore } from '../../src/protocols/documents/copies/document-store.ts';
 import { hosts } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { type Release, releasedPackage } from './releases.ts';
 
-async function group(size: number) {
-  const from = await releasedPackage('bfe389bf');
+async function group(release: Release, size: number) {
+  const from = await releasedPackage(release);
   const site = await hosts(size);
   const coordination = { validators: await site.ids() };
   const start = (host: number, version?: string) =>
@@ -16,8 +16,8 @@ async function group(size: number) {
   return { ...site, from, start };
 }
 
-test('a validator can go back to bfe389bf until its group has switched', async () => {
-  await using site = await group(2);
+test('a validator can go back to 40d65591 until its group has switched', async () => {
+  await using site = await group('40d65591', 2);
   const [old, upgraded] = [site.start(0, site.from), site.start(1)];
   await upgraded.call('count', 130);
   await upgraded.kill();
@@ -26,10 +26,15 @@ test('a validator can go back to bfe389bf until its group has switched', async (
 });
 
 test.each([
-  ['in the log', 3],
-  ['before the checkpoint', 130],
-])('bfe389bf refuses a validator whose switch is %s, and harms nothing', async (_, times) => {
-  await using site = await group(1);
+  ['bfe389bf', 'in the log', 3],
+  ['bfe389bf', 'before the checkpoint', 130],
+  ['40d65591', 'in the log', 3],
+  ['40d65591', 'before the checkpoint', 130],
+] as const)('%s refuses a validator whose switch is %s, and harms nothing', async (release, _, times) => {
+  await using site = await group(release, 1);
+  const founder = site.start(0, site.from);
+  await founder.call('count', 0);
+  await founder.stop();
   const upgraded = site.start(0);
   await upgraded.call('fillRows', 5);
   await upgraded.call('count', times);
@@ -43,7 +48,7 @@ test.each([
 });
 
 test('bfe389bf runs in a directory with shared documents, and leaves them whole', async () => {
-  await using site = await group(1);
+  await using site = await group('bfe389bf', 1);
   const fail = (why: unknown) => expect.unreachable(String(why));
   const append = async (words: string): Promise<string> => {
     const open = documentsIn(site.dataDirOf(0), { error: fail });

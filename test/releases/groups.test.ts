@@ -120,47 +120,80 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
   });
 });
 
+const hasThree = async (node: RemoteNode) => (await node.call('status')).present.length === 3;
+
 test.each(['stop', 'kill'] as const)(
-  'three hosts of bfe389bf with default options are upgraded one at a time under load (%s)',
+  'three hosts of bfe389bf with default options all %s under load, and start again',
   async (end) => {
     const from = await releasedPackage('bfe389bf');
-    await using site = await hosts(4);
-    const nodes = [0, 1, 2].map((host) => site.start(host, from));
-    const hasThree = async (node: RemoteNode) => (await node.call('status')).present.length === 3;
-    for (const node of nodes) await expect.poll(() => hasThree(node)).toBe(true);
-    const filled = await (nodes[1] as RemoteNode).call('fill', 'all');
-    // This one stays with the release, and is no validator.
-    const client = site.start(3, from, { discover: false });
-    const loading = client.call('load', 'sum');
-
-    for (const [host, old] of nodes.entries()) {
-      await answersBy(client, 20);
-      const { id } = await old.call('status');
-      await old[end]();
-      const upgraded = site.start(host, undefined);
-      nodes[host] = upgraded;
-      expect((await upgraded.call('status')).id).toBe(id);
-      await expect.poll(() => hasThree(upgraded)).toBe(true);
-      // Both versions sign the same checkpoint.
-      await expectOneState(nodes);
-      const waitedFor = async () => {
-        const finding = (await (nodes[0] as RemoteNode).call('findings')).find(({ check }) => check === 'upgrade');
-        return finding?.found.split(': ')[1]?.split(', ').length ?? 0;
-      };
-      await expect.poll(waitedFor).toBe(nodes.length - 1 - host);
-    }
-    await answersBy(client, 20);
-    await client.call('stopLoad');
+    await using site = await hosts(3);
+    const old = [0, 1, 2].map((host) => site.start(host, from)) as Four;
+    for (const node of old) await expect.poll(() => hasThree(node)).toBe(true);
+    const filled = await old[1].call('fill', 'all');
+    await old[0].call('fillWork');
+    await old[1].call('fillRows', 50);
+    await old[0].call('count', 130);
+    // The load ends with its process.
+    const loading = expect(old[2].call('load', 'sum')).rejects.toThrow();
+    await answersBy(old[2], 5);
+    await Promise.all(old.map((node) => node[end]()));
     await loading;
+    const last = old[2].answers.at(-1) as Answer;
 
-    const { answers } = client;
-    expect(answers.map(({ sum }) => sum)).toEqual(answers.map((_, index) => index + 1));
-    expect(answers.filter(({ token }, index) => token <= (answers[index - 1]?.token ?? 0))).toEqual([]);
-    const [first, second] = nodes as Four;
-    await second.call('check', filled);
-    expect((await first.call('afterLoad', 'sum')).sum).toBe(answers.length);
+    let nodes = [0, 1, 2].map((host) => site.start(host, undefined)) as Four;
+    const { sum, token } = await nodes[2].call('afterLoad', 'sum');
+    expect([last.sum, last.sum + 1]).toContain(sum);
+    expect(token).toBeGreaterThan(last.token);
+    await nodes[1].call('check', filled);
+    await expectOneState(nodes);
+    // Now they start from rows.
+    await Promise.all(nodes.map((node) => node.kill()));
+    nodes = [0, 1, 2].map((host) => site.start(host, undefined)) as Four;
+    for (const node of nodes) await node.call('checkRows', 50);
+    await nodes[0].call('checkWork');
+    expect(await nodes[2].call('count', 0)).toBe(130 + 128);
+    for (const node of nodes) expect(node.logged).not.toMatch(/differs from|cannot run|has stopped|damaged/);
   },
 );
+
+/** `rolling-upgrade.test.ts` names its validators. Here the mesh chooses them. */
+test('three hosts of 40d65591 with default options are upgraded one at a time under load', async () => {
+  const from = await releasedPackage('40d65591');
+  await using site = await hosts(4);
+  const nodes = [0, 1, 2].map((host) => site.start(host, from));
+  for (const node of nodes) await expect.poll(() => hasThree(node)).toBe(true);
+  const filled = await (nodes[1] as RemoteNode).call('fill', 'all');
+  // This one stays with the release, and is no validator.
+  const client = site.start(3, from, { discover: false });
+  const loading = client.call('load', 'sum');
+
+  for (const [host, old] of nodes.entries()) {
+    await answersBy(client, 20);
+    const { id } = await old.call('status');
+    await (host === 1 ? old.kill() : old.stop());
+    const upgraded = site.start(host, undefined);
+    nodes[host] = upgraded;
+    expect((await upgraded.call('status')).id).toBe(id);
+    await expect.poll(() => hasThree(upgraded)).toBe(true);
+    // Both versions sign the same checkpoint.
+    await expectOneState(nodes);
+    const waitedFor = async () => {
+      const finding = (await (nodes[0] as RemoteNode).call('findings')).find(({ check }) => check === 'upgrade');
+      return finding?.found.split(': ')[1]?.split(', ').length ?? 0;
+    };
+    await expect.poll(waitedFor).toBe(nodes.length - 1 - host);
+  }
+  await answersBy(client, 20);
+  await client.call('stopLoad');
+  await loading;
+
+  const { answers } = client;
+  expect(answers.map(({ sum }) => sum)).toEqual(answers.map((_, index) => index + 1));
+  expect(answers.filter(({ token }, index) => token <= (answers[index - 1]?.token ?? 0))).toEqual([]);
+  const [first, second] = nodes as Four;
+  await second.call('check', filled);
+  expect((await first.call('afterLoad', 'sum')).sum).toBe(answers.length);
+});
 
 type Four = [RemoteNode, RemoteNode, RemoteNode, RemoteNode];
 type Answer = RemoteNode['answers'][number];

@@ -19,8 +19,8 @@ const application = `export default async (mesh) => {
   void todo.work((task) => task.askHuman('Go on?'));
 }`;
 
-test.each(['node', 'command line'])('with the %s of bfe389bf', { timeout: 600_000 }, async (released) => {
-  const old = join(await releasedPackage('bfe389bf'), 'dist/cli/main.js');
+test.each(['node', 'command line'])('with the %s of 40d65591', { timeout: 600_000 }, async (released) => {
+  const old = join(await releasedPackage('40d65591'), 'dist/cli/main.js');
   const [server, client] = released === 'node' ? [old, cli] : [cli, old];
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-'));
   const options = { cwd, env: { ...process.env, NO_COLOR: '1', QUORATE_RUNTIME_DIR: join(cwd, 'run') } };
@@ -54,8 +54,8 @@ test.each(['node', 'command line'])('with the %s of bfe389bf', { timeout: 600_00
   expect(quorate('tasks add todo 2 --key b')).toBe('b\n');
   quorate('workflows approve r tool');
   await says('workflows show r', 'tool: "drop"');
-  // A new node refuses the name, and offers a command that the old command line understands.
-  const told = quorate(released === 'node' ? 'workflows show r' : 'workflows approve r tool');
+  // The node refuses the name, and offers a command that the other command line understands.
+  const told = quorate('workflows approve r tool');
   quorate(`${approval(told)} --by ada`);
   await says('workflows show r', 'done "ada"');
 });

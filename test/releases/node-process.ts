@@ -1,5 +1,11 @@
-/** A node of any version, which runs the functions of `contents.ts` that its parent names (`remote-node.ts`). */
-import { defineLedger, steps } from './contents.ts';
+/** A node of any version, which runs the functions that its parent names (`remote-node.ts`). */
+import { contentSteps, defineLedger } from './contents.ts';
+import { holdingSteps } from './holdings.ts';
+import { workloadSteps } from './workload.ts';
+
+/** What a test can ask a node to do. */
+const steps = { ...contentSteps, ...holdingSteps, ...workloadSteps };
+export type Steps = typeof steps;
 
 const { entry, options, now } = JSON.parse(process.argv[2] ?? '');
 if (now !== undefined) {

@@ -4,9 +4,8 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { execArgv } from '../programs.ts';
-import type { steps } from './contents.ts';
-
-type Contents = typeof steps;
+import type { Fact } from './history.ts';
+import type { Steps } from './node-process.ts';
 
 export interface NodeSetup {
   /** The folder of a built package. Default: today's code. */
@@ -22,6 +21,8 @@ export interface NodeSetup {
 export class RemoteNode implements AsyncDisposable {
   /** What `load` has been told so far. */
   readonly answers: { readonly sum: number; readonly token: number }[] = [];
+  /** What the workload and the holdings have reported so far. */
+  readonly facts: Fact[] = [];
   /** The node's warnings and errors. */
   logged = '';
   readonly #child: ChildProcess;
@@ -40,18 +41,19 @@ export class RemoteNode implements AsyncDisposable {
     this.#child.stderr?.setEncoding('utf8').on('data', (text) => {
       this.logged += text;
     });
-    this.#child.on('message', ({ id, value, error, answered }: Record<string, never>) => {
+    this.#child.on('message', ({ id, value, error, answered, fact }: Record<string, never>) => {
       if (answered) this.answers.push(answered);
+      else if (fact) this.facts.push(fact);
       else if (error) this.#calls[Number(id)]?.reject(Object.assign(new Error(), error, { logged: this.logged }));
       else this.#calls[Number(id)]?.resolve(value);
     });
   }
 
-  async call<Name extends keyof Contents>(
+  async call<Name extends keyof Steps>(
     name: Name,
-    argument?: Parameters<Contents[Name]>[1],
-  ): Promise<Awaited<ReturnType<Contents[Name]>>> {
-    return (await this.#send(name, argument)) as Awaited<ReturnType<Contents[Name]>>;
+    argument?: Parameters<Steps[Name]>[1],
+  ): Promise<Awaited<ReturnType<Steps[Name]>>> {
+    return (await this.#send(name, argument)) as Awaited<ReturnType<Steps[Name]>>;
   }
 
   /** Stops the mesh cleanly, and ends the process. */

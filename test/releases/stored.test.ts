@@ -1,4 +1,4 @@
-/** Each release runs here and now, and today's code goes on with what it has stored. */
+/** A release runs here and now, and today's code goes on with what it has stored. Copies stand in for older ones. */
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -7,7 +7,9 @@ import { releasedPackage, releases } from './releases.ts';
 import { RemoteNode } from './remote-node.ts';
 import { ownDirectory, stored } from './stored.ts';
 
-test.each(Object.entries(stored))('%s opens whole', async (_, { release, write, read }) => {
+const ofNewest = Object.entries(stored).filter(([, { release }]) => release === releases.at(-1));
+
+test.each(ofNewest)('%s opens whole', async (_, { release, write, read }) => {
   using place = temporaryFolder();
   const written = await write({ ...place, from: await releasedPackage(release) });
   await expect(read(place, written as never)).resolves.toBeUndefined();

@@ -1,6 +1,6 @@
 /**
- * Directories of single nodes, as releases leave them, and what a later version must find in each. They are written
- * anew by `stored.test.ts`, and kept in `stored/` for the quick tests (`node scripts/store-releases.ts`).
+ * Directories of single nodes, as releases leave them, and what a later version must find in each. They are kept
+ * in `stored/` (`node scripts/store-releases.ts`), and `stored.test.ts` writes those of the newest release anew.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,26 +8,29 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { restoreDataDir } from '../../src/admin.ts';
 import { verifyDecision } from '../../src/certificates.ts';
-import type { Filled } from './contents.ts';
+import { type Filled, hourMs } from './contents.ts';
+import type { Holdings } from './holdings.ts';
 import type { Release } from './releases.ts';
 import { type NodeSetup, RemoteNode } from './remote-node.ts';
 
 /** The folder that holds everything, and the version and clock of the node that uses it. */
-export interface Place extends Pick<NodeSetup, 'from' | 'now'> {
+export interface Setup extends Pick<NodeSetup, 'from' | 'now'> {
   readonly folder: string;
+  /** Default: the one that the node chooses in `folder`. */
+  readonly dataDir?: string;
 }
 
 export interface Stored<Written = never> {
   readonly release: Release;
-  write(place: Place): Promise<unknown>;
-  read(place: Place, written: Written): Promise<void>;
+  write(setup: Setup): Promise<unknown>;
+  read(setup: Setup, written: Written): Promise<void>;
 }
 
-const start = ({ folder, ...version }: Place, options: object = {}): RemoteNode =>
+const start = ({ folder, dataDir, ...version }: Setup, options: object = { dataDir }): RemoteNode =>
   new RemoteNode({ ...version, state: join(folder, 'state'), options });
 
 /** Release d54ad5b0 kept nothing without these options. */
-export const ownDirectory = ({ folder }: Pick<Place, 'folder'>) => ({
+export const ownDirectory = ({ folder }: Pick<Setup, 'folder'>) => ({
   dataDir: join(folder, 'data'),
   coordination: { validators: ['self'] },
 });
@@ -50,93 +53,124 @@ async function checkAll(node: RemoteNode, written: readonly Filled[], wasKilled:
 }
 
 /** A node of bfe389bf or later with default options, so in `MESH/node-1` of the state directory. */
-export const byDefault = {
+const byDefault = {
   release: 'bfe389bf',
-  async write(place: Place) {
-    await using node = start(place);
+  async write(setup: Setup) {
+    await using node = start(setup);
     await node.call('fillWork');
     return await fillTwice(node);
   },
-  async read(place: Place, written: Filled[]) {
-    await using node = start(place);
+  async read(setup: Setup, written: Filled[]) {
+    await using node = start(setup);
     await checkAll(node, written, true);
     await node.call('checkWork');
   },
 } as const satisfies Stored;
 
+/** Leaves everything that a process can hold or wait for in a checkpoint, and again in the log after it. */
+export const withHoldings = {
+  release: '40d65591',
+  async write(setup: Setup) {
+    await using node = start(setup);
+    await node.call('fillWork');
+    const fillAll = async (tag: string) => {
+      const holdings = await node.call('hold', { tag: `held-${tag}`, leaseMs: hourMs });
+      await node.call('awaitOwn', holdings);
+      return { holdings, filled: await node.call('fill', tag) };
+    };
+    const early = await fillAll('early');
+    await node.call('count', 128);
+    return [early, await fillAll('late')];
+  },
+  async read(setup: Setup, written: { holdings: Holdings; filled: Filled }[]) {
+    await using node = start(setup);
+    for (const { holdings } of written) await node.call('checkLeft', holdings);
+    await checkAll(
+      node,
+      written.map(({ filled }) => filled),
+      true,
+    );
+    for (const { holdings } of written) await node.call('takeOver', holdings);
+    await node.call('checkWork');
+  },
+} as const satisfies Stored;
+
+/** The same directory, carried over in a backup that its release has made. */
+const backupOf = ({ release, write, read }: Stored): Stored => ({
+  release,
+  async write(setup) {
+    const written = await write(setup);
+    const { backupDataDir } = await import(pathToFileURL(join(setup.from ?? '', 'dist/admin.js')).href);
+    await backupDataDir(join(setup.folder, 'state/default/node-1'), join(setup.folder, 'backup'));
+    rmSync(join(setup.folder, 'state'), { recursive: true });
+    return written;
+  },
+  async read(setup, written) {
+    const dataDir = join(setup.folder, 'restored');
+    await restoreDataDir(join(setup.folder, 'backup'), dataDir, { validator: 'alone' });
+    await read({ ...setup, dataDir }, written);
+  },
+});
+
 export const stored: Readonly<Record<string, Stored>> = {
   'd54ad5b0-killed': {
     release: 'd54ad5b0',
-    async write(place) {
-      await using node = start(place, ownDirectory(place));
+    async write(setup) {
+      await using node = start(setup, ownDirectory(setup));
       return await fillTwice(node);
     },
-    async read(place, written: Filled[]) {
-      await using node = start(place, ownDirectory(place));
+    async read(setup, written: Filled[]) {
+      await using node = start(setup, ownDirectory(setup));
       await checkAll(node, written, true);
       assert.equal(await node.call('count', 1), 129);
     },
   },
   'd54ad5b0-before-a-checkpoint': {
     release: 'd54ad5b0',
-    async write(place) {
-      await using node = start(place, ownDirectory(place));
+    async write(setup) {
+      await using node = start(setup, ownDirectory(setup));
       const filled = await node.call('fill', 'only');
       assert.equal((await node.call('status')).replica?.stable, 0);
       await node.stop();
       return [filled];
     },
-    async read(place, written: Filled[]) {
-      await using node = start(place, ownDirectory(place));
+    async read(setup, written: Filled[]) {
+      await using node = start(setup, ownDirectory(setup));
       await checkAll(node, written, false);
     },
   },
   'bfe389bf-killed': byDefault,
   'bfe389bf-joined': {
     release: 'bfe389bf',
-    async write(place) {
-      await using node = start(place);
+    async write(setup) {
+      await using node = start(setup);
       const filled = await node.call('fill', 'only');
       await node.stop();
       // That release chose `joined` only if the first address of its list was another machine's. The layout is the same.
-      const mesh = join(place.folder, 'state/default');
+      const mesh = join(setup.folder, 'state/default');
       const names = readdirSync(mesh);
       mkdirSync(join(mesh, 'joined'), { mode: 0o700 });
       for (const name of names) renameSync(join(mesh, name), join(mesh, 'joined', name));
       writeFileSync(join(mesh, 'joined/seat'), join(mesh, 'joined/node-1'));
       return [filled];
     },
-    async read(place, written: Filled[]) {
-      await using node = start(place);
+    async read(setup, written: Filled[]) {
+      await using node = start(setup);
       await checkAll(node, written, false);
     },
   },
   'bfe389bf-hybrid': {
     release: 'bfe389bf',
-    async write(place) {
-      await using node = start(place, { mode: 'hybrid', zone: 'shop' });
+    async write(setup) {
+      await using node = start(setup, { mode: 'hybrid', zone: 'shop' });
       return await node.call('fillZone');
     },
-    async read(place, written) {
-      await using node = start(place, { mode: 'hybrid', zone: 'shop' });
+    async read(setup, written) {
+      await using node = start(setup, { mode: 'hybrid', zone: 'shop' });
       await node.call('checkZone', written);
     },
   },
-  'bfe389bf-backup': {
-    release: 'bfe389bf',
-    async write(place) {
-      const written = await byDefault.write(place);
-      const { backupDataDir } = await import(pathToFileURL(join(place.from ?? '', 'dist/admin.js')).href);
-      await backupDataDir(join(place.folder, 'state/default/node-1'), join(place.folder, 'backup'));
-      rmSync(join(place.folder, 'state'), { recursive: true });
-      return written;
-    },
-    async read(place, written: Filled[]) {
-      const dataDir = join(place.folder, 'restored');
-      await restoreDataDir(join(place.folder, 'backup'), dataDir, { validator: 'alone' });
-      await using node = start(place, { dataDir });
-      await checkAll(node, written, true);
-      await node.call('checkWork');
-    },
-  },
+  'bfe389bf-backup': backupOf(byDefault),
+  '40d65591-killed': withHoldings,
+  '40d65591-backup': backupOf(withHoldings),
 };

@@ -1,4 +1,4 @@
-/** Directories that released commits have written open whole. `test/releases` has the same with the releases running. */
+/** Directories that released commits have written open whole. `test/releases` has the same with the newest one running. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
