@@ -2,12 +2,9 @@
 
 import type { AgentId, Value } from '../base/value.ts';
 import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
-import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { AgentContext, RunContext } from './agents.ts';
 
-export type RunFactory = (context: RunContext) => AgentHandler | Promise<AgentHandler>;
-
-/** What every run has, before the features add to it. */
+/** What every instance has, before the features add to it. */
 export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake'>;
 
 /** Something that belongs to an agent, and is deleted with it. */

@@ -27,7 +27,6 @@ import type {
   KeyedAgent,
   KeyRange,
   RebalanceOptions,
-  RunContext,
   SavedAgent,
   StartedAgent,
   StartOptions,
@@ -45,6 +44,7 @@ import {
   stopArguments,
 } from './arguments.ts';
 import type { AgentFeatures, Belongings, PlainContext } from './context.ts';
+import { type HostedKind, kindTerms } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
@@ -53,7 +53,6 @@ import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
-import { type HostedKind, kindTerms } from './supervision/kind-options.ts';
 import { type Placed, Placer } from './supervision/placer.ts';
 import { type MoveOptions, type Patience, SupervisedAgents, type Wanted } from './supervision/supervised-agents.ts';
 import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
@@ -104,6 +103,8 @@ export class MeshAgents implements Agents {
     this.#states = states;
     const kinds = this.#kinds;
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
+    const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
+      this.#start(kind, options, { parent });
     this.#supervisor = new Supervisor({
       ...parts,
       specs,
@@ -111,7 +112,7 @@ export class MeshAgents implements Agents {
       kinds,
       place: (wanted) => this.#placer.place(wanted),
       hasRoom: (wanted) => this.#placer.hasRoom(wanted),
-      startChild: (parent) => (kind, options) => this.#start(kind, options, { parent }),
+      startChild,
     });
     const supervised = new SupervisedAgents({
       ...parts,
@@ -123,6 +124,7 @@ export class MeshAgents implements Agents {
     this.#supervised = supervised;
     this.#sleep = new Sleep({
       ...parts,
+      startChild,
       hosts: specs.hosts,
       supervised: {
         runs: (id) => supervised.keeps(id),
@@ -151,15 +153,11 @@ export class MeshAgents implements Agents {
         fields: { factory: 'must be a function' },
       });
     }
-    const { features, onError } = this.#parts;
+    const { features } = this.#parts;
     const make = (plain: PlainContext) =>
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
-    const plain = (run: RunContext): PlainContext => ({
-      ...run,
-      keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${run.id}`)),
-    });
-    const sleeping = terms.idleMs === undefined ? undefined : this.#sleep.kindOf(terms, terms.idleMs, make, plain);
-    const hosted: HostedKind = sleeping ?? { terms, factory: (run) => make(plain(run)) };
+    const sleeping = terms.idleMs === undefined ? undefined : this.#sleep.kindOf(terms, terms.idleMs, make);
+    const hosted: HostedKind = sleeping ?? { terms, factory: make };
     this.#supervisor.define(hosted);
     if (sleeping !== undefined) this.#sleep.define(sleeping);
     return {
@@ -211,9 +209,9 @@ export class MeshAgents implements Agents {
     await this.#supervised.untilEnded(id, options);
     // First, or an alarm could wake the agent anew.
     had.push(...(await Promise.all(belongings.map((owned) => owned.delete(id, options)))));
-    const { specs, archiver } = this.#supervisor;
+    const { specs, replicator } = this.#supervisor;
     const sleeps = this.#sleep.kinds.mayWake(id);
-    if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(archiver.erase(id), options.signal));
+    if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
     if (sleeps) had.push(await this.#sleep.delete(id, options));
     await this.#parts.settled();
     return wasRunning || had.includes(true);

@@ -1,31 +1,39 @@
-/** Wakes agents in this process when a node asks for it, and makes room for them. */
+/** The owner of the instances of sleeping agents in this process: wakes them on request, and makes room for them. */
 
 import { keepNewest } from '../../base/collections/newest.ts';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
-import { describeThrown, withCauses } from '../../base/thrown.ts';
+import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { isSuspect, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { FailedAgent } from '../agents.ts';
+import {
+  AgentInstance,
+  backoffMs,
+  failureText,
+  goodRunMs,
+  type InstanceOwner,
+  type InstanceParts,
+} from '../instance.ts';
+import type { HostedKind } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
-import type { HeldRecord, Records } from '../states/records.ts';
-import type { HostedKind } from '../supervision/kind-options.ts';
-import { AwakeRun, type AwakeRunParts, type Ending } from './awake-run.ts';
+import type { FencedStore } from '../states/fenced-store.ts';
+import type { Records } from '../states/records.ts';
 import { type Census, isCrowded } from './census.ts';
 import type { IdleWatch } from './idle.ts';
 import { kindOfId } from './kinds.ts';
-import type { WakeAnswer, WakeRequest } from './requests.ts';
+import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
 
 export interface SleepingKind extends HostedKind {
   readonly idle: IdleWatch;
 }
 
-export interface HostParts extends Omit<AwakeRunParts, 'makeRoom' | 'isWorking'>, Pick<CoordinationTools, 'suspects'> {
+export interface HostParts extends InstanceParts, Pick<CoordinationTools, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage'>;
   readonly records: Records;
@@ -39,8 +47,26 @@ export interface HostParts extends Omit<AwakeRunParts, 'makeRoom' | 'isWorking'>
 
 type Failed = Extract<WakeAnswer, { is: 'failed' }>;
 
+/**
+ * - `idle`: it has no more to do here, or was stopped.
+ * - `leaving`: it must go on elsewhere.
+ * - `lost`: another instance may exist, or it was deleted. It takes no more messages from its mailbox.
+ * - `failed`: likewise, for its own reasons.
+ */
+type Ending =
+  | { readonly why: 'idle' | 'leaving' | 'lost'; readonly next?: NodeId | undefined }
+  | { readonly why: 'failed'; readonly error: unknown };
+
+const drains = { idle: 'mailbox', leaving: 'mailbox', failed: 'calls', lost: 'none' } as const;
+/** Shared, because the stack of an error costs more than the rest of falling asleep. */
+const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
+const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
+
 interface Waking {
-  run: AwakeRun | undefined;
+  /** Undefined until its record is taken. */
+  instance: AgentInstance | undefined;
+  /** The first reason for its end. */
+  ending: Ending | undefined;
   /** Resolves with an answer if the agent does not wake. */
   started: Promise<WakeAnswer | undefined>;
   /** Resolves when the agent can wake again, with the answer for those who have waited for that. */
@@ -52,12 +78,10 @@ const fullShare = 0.9;
 const batchShare = 0.05;
 /** The shortest interval between two searches for idle agents. Milliseconds. */
 const searchMs = 20;
-const firstRestMs = 100;
-const longestRestMs = 30_000;
+/** The pause before a registration is tried again. Milliseconds. */
+const againMs = 50;
 /** A message waits this long for an agent that has failed, and is otherwise refused at once. Milliseconds. */
 const patienceMs = 1_000;
-/** A failure this long after the last rest counts as the first. Milliseconds. */
-const goodRunMs = 60_000;
 const maxResting = 1_000;
 const maxFailureBytes = 8_192;
 
@@ -65,7 +89,6 @@ const refused = (why: string): WakeAnswer => ({ is: 'refused', why });
 
 export class Host {
   readonly #parts: HostParts;
-  readonly #runParts: AwakeRunParts;
   /** Agents start and end in this asynchronous context, and not in that of the message that woke them. */
   readonly #context = new OwnContext();
   readonly #wakings = new Map<AgentId, Waking>();
@@ -76,19 +99,14 @@ export class Host {
 
   constructor(parts: HostParts) {
     this.#parts = parts;
-    this.#runParts = {
-      ...parts,
-      makeRoom: () => this.#makeRoom(batchShare * parts.registry.usage.agents),
-      isWorking: (id) => this.#activityOf(id)?.isWorking === true,
-    };
   }
 
   ids(): AgentId[] {
     return [...this.#wakings.keys()];
   }
 
-  runOf(id: AgentId): AwakeRun | undefined {
-    return this.#wakings.get(id)?.run;
+  instanceOf(id: AgentId): AgentInstance | undefined {
+    return this.#wakings.get(id)?.instance;
   }
 
   async wake(request: WakeRequest): Promise<WakeAnswer> {
@@ -102,9 +120,9 @@ export class Host {
         [waking, hasBegun] = [begun, true];
       }
       const answer = await waking.started;
-      if (answer === undefined && waking.run?.isOpen === true) {
+      if (answer === undefined && waking.instance?.isOpen === true) {
         this.#activityOf(id)?.expect();
-        return { is: 'awake', claim: waking.run.claim };
+        return { is: 'awake', claim: waking.instance.claim };
       }
       const last = (await waking.gone) ?? answer;
       if (last !== undefined && (hasBegun || last.is !== 'absent')) return last;
@@ -115,11 +133,24 @@ export class Host {
   async end(id: AgentId, ending: Ending): Promise<boolean> {
     const waking = this.#wakings.get(id);
     if (waking === undefined) return false;
-    if (waking.run === undefined) await waking.started;
-    const { run } = waking;
-    if (run !== undefined) this.#context.run(run.end, run, ending);
+    if (waking.instance === undefined) await waking.started;
+    this.#stop(waking, ending);
     await waking.gone;
-    return run !== undefined;
+    return waking.instance !== undefined;
+  }
+
+  /** From now on, new messages go back to their senders. */
+  #stop(waking: Waking, ending: Ending): void {
+    const { instance } = waking;
+    if (instance === undefined) return;
+    const { why } = ending;
+    waking.ending ??= ending;
+    void this.#context.run(instance.stop, instance, {
+      reason: why === 'idle' ? fallsAsleep : endsHere,
+      drain: drains[why],
+      isUnfinished: () =>
+        why === 'leaving' && (!instance.hasOpened || this.#activityOf(instance.id)?.isWorking === true),
+    });
   }
 
   #activityOf(id: AgentId) {
@@ -135,15 +166,16 @@ export class Host {
     if (rest !== undefined && restMs > patienceMs) return rest.last;
     const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.terms.name);
     if (why !== undefined) return refused(why);
-    const waking = { run: undefined } as Waking;
+    const waking = { instance: undefined, ending: undefined } as Waking;
     waking.started = this.#start(waking, kind, request, rest === undefined ? 0 : restMs);
     waking.gone = waking.started.then(async () => {
-      const ending = await waking.run?.gone;
+      await waking.instance?.stopped;
+      const { ending } = waking;
       this.#wakings.delete(id);
       if (ending?.why === 'failed') {
         const failed = this.#failed(id, ending.error);
         // An agent that has taken messages gets another try for those that wait.
-        return waking.run?.hasOpened === true ? undefined : failed;
+        return waking.instance?.hasOpened === true ? undefined : failed;
       }
       return ending?.next === undefined ? undefined : { is: 'elsewhere', node: ending.next };
     });
@@ -159,16 +191,38 @@ export class Host {
       if (restMs > 0) await pause(clock, restMs);
       const record = await this.#take(kind, request);
       if ('is' in record) return record;
-      const run = new AwakeRun(this.#runParts, kind, record);
-      waking.run = run;
-      await run.start((signal) => this.#admit(run, kind, record, signal));
+      const instance = new AgentInstance(record.id, kind, this.#parts, this.#ownerOf(waking, record));
+      waking.instance = instance;
+      instance.attach(record);
+      await instance.start().catch((error: unknown) => this.#stop(waking, { why: 'failed', error }));
       return undefined;
     } finally {
       this.#starting -= 1;
     }
   }
 
-  async #take({ terms }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<HeldRecord | WakeAnswer> {
+  #ownerOf(waking: Waking, record: FencedStore): InstanceOwner {
+    return {
+      claim: Math.max(0, firstClaim - record.token),
+      needsGrant: false, // The record has one holder.
+      staysRegistered: false,
+      open: async (_, signal) => {
+        await this.#admit(waking, record, signal);
+        return record.open();
+      },
+      retryMs: (error) => {
+        if (isQuorateError(error, 'LIMIT_EXCEEDED')) this.#makeRoom(batchShare * this.#parts.registry.usage.agents);
+        // The registry may still show a supervised run.
+        else if (!isQuorateError(error, 'ALREADY_REGISTERED')) return undefined;
+        return againMs;
+      },
+      onDone: () => this.#stop(waking, { why: 'idle' }),
+      onFailed: (error) => this.#stop(waking, { why: 'failed', error }),
+      onLost: () => this.#stop(waking, { why: 'lost' }),
+    };
+  }
+
+  async #take({ terms }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {
     const { records } = this.#parts;
     try {
       const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: terms.merge };
@@ -182,9 +236,10 @@ export class Host {
   }
 
   /** Keeps an agent apart that may be what ends its processes, until the work that it takes up again is over. */
-  async #admit(run: AwakeRun, { terms }: SleepingKind, { id, losses }: HeldRecord, signal: AbortSignal): Promise<void> {
-    if (this.#parts.obstacle(id) !== undefined) return run.end({ why: 'leaving' });
-    const { maxFailures: maxLosses = usualMaxLosses } = terms;
+  async #admit(waking: Waking, { id, losses }: FencedStore, signal: AbortSignal): Promise<void> {
+    if (this.#parts.obstacle(id) !== undefined) return this.#stop(waking, { why: 'leaving' });
+    const instance = waking.instance as AgentInstance;
+    const { maxFailures: maxLosses = usualMaxLosses } = instance.kind.terms;
     if (losses > 0 && losses >= maxLosses) {
       throw new Error(
         `Its process ended ${losses} times in a row while it was awake. Its next message wakes it again.`,
@@ -193,18 +248,18 @@ export class Host {
     if (!isSuspect(losses, maxLosses)) return;
     const trial = await this.#parts.suspects.enter(losses, maxLosses, signal);
     const leave = (): void => trial[Symbol.dispose]();
-    void run.gone.then(leave);
-    void this.#wakings.get(id)?.started.then(() => this.#activityOf(id)?.onRest(leave));
+    void instance.stopped.then(leave);
+    void waking.started.then(() => this.#activityOf(id)?.onRest(leave));
   }
 
   #failed(id: AgentId, thrown: unknown): Failed {
     const now = this.#parts.clock.now();
     const failure = describeThrown(thrown, maxFailureBytes);
-    const why = withCauses(`${failure.name}: ${failure.message}`, failure).slice(0, 1_024).toWellFormed();
+    const why = failureText(failure);
     const last: Failed = { is: 'failed', why, failure };
     const rest = this.#resting.get(id);
     const failures = rest === undefined || now > rest.until + goodRunMs ? 1 : rest.failures + 1;
-    const until = now + Math.min(longestRestMs, firstRestMs * 2 ** (failures - 1));
+    const until = now + backoffMs(failures);
     keepNewest(this.#resting, id, { failures, until, last }, maxResting);
     this.#parts.onFailed({ agent: id, kind: kindOfId(id), error: why, failure });
     return last;
@@ -235,7 +290,8 @@ export class Host {
     const now = this.#parts.clock.now();
     if (now < this.#searchedAt + searchMs) return;
     this.#searchedAt = now;
-    const leaving = new Set(this.ids().filter((id) => this.runOf(id)?.isLeaving === true && isMeant(id)));
+    const isLeaving = (instance?: AgentInstance): boolean => instance?.isStopping === true && instance.isRegistered;
+    const leaving = new Set(this.ids().filter((id) => isLeaving(this.instanceOf(id)) && isMeant(id)));
     if (leaving.size >= count) return;
     const idle = [...this.#parts.hosted.values()].flatMap((kind) => [...kind.idle.idle()]);
     const oldest = idle.filter(([{ id }]) => isMeant(id) && !leaving.has(id)).sort(([, a], [, b]) => a - b);

@@ -3,6 +3,7 @@
  * mailboxes, so a message costs nothing here.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
@@ -57,8 +58,7 @@ export class Activity {
       if (this.#works === 0) this.#onRest?.();
     };
     count(1);
-    const over = (): void => count(-1);
-    work.then(over, over);
+    void whenSettled(work).then(() => count(-1));
     return work;
   }
 

@@ -1,6 +1,7 @@
 /** Wakes agents for a node that replicates only its zone. It does not know their hosts, so it asks a node that does. */
 
 import * as v from 'valibot';
+import { ignoring, isOneOf } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { printable } from '../../base/reporting/printable.ts';
@@ -58,7 +59,7 @@ export class RelayedWaker implements Waker {
 
   async #learn(kind: string): Promise<void> {
     // Without an answer, the id is looked up like any other, and that reports the failure.
-    const answer = await this.#ask('kind', { kind }, 0).catch(() => undefined);
+    const answer = await this.#ask('kind', { kind }, 0).catch(ignoring(QuorateError));
     if (v.is(kindAnswer, answer)) this.#kinds.set(kind, answer.timeoutMs);
   }
 
@@ -74,7 +75,7 @@ export class RelayedWaker implements Waker {
           return { node: spot.node, claim: spot.claim };
         }
       } catch (error) {
-        if (isQuorateError(error, 'STOPPED')) throw error;
+        if (isQuorateError(error, 'STOPPED') || !isOneOf(error, QuorateError, v.ValiError)) throw error;
         if (isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause, 'AGENT_FAILED')) throw error.cause;
         search.why = 'no node that knows the whole mesh answers';
       }
@@ -96,7 +97,7 @@ export class RelayedWaker implements Waker {
       (near.length > 0 ? near : able).map(({ id }) => id),
       turn,
     );
-    if (node === undefined) throw new Error('No node knows the whole mesh.');
+    if (node === undefined) throw new QuorateError('NO_MATCH', 'No node knows the whole mesh.');
     return messaging.callAt(node, hostId, request, { method, timeoutMs: findMs + askMs });
   }
 }

@@ -16,13 +16,12 @@ import type { Search, Spot } from '../../protocols/messaging/lines.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { AgentStatus, RunContext } from '../agents.ts';
+import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
+import type { HostedKind, KindTerms } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
-import type { HostedKind, KindTerms } from '../supervision/kind-options.ts';
 import type { Resumption } from '../supervision/resumption.ts';
-import { refuseChild } from './awake-run.ts';
 import { Census, type CensusParts, isCrowded } from './census.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
@@ -32,7 +31,7 @@ import { findRequest, hostId, kindRequest, sleepRequest, wakeRequest } from './r
 import { hasQuorum, MeshWaker, type WakerParts, type Wish } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'suspects' | 'records' | 'onFailed' | 'onError'>,
+  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError'>,
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
     Pick<CensusParts, 'membership'> {
@@ -42,8 +41,6 @@ export interface SleepParts
   readonly hosts: KindHosts;
   readonly resumption: Pick<Resumption, 'isCurrent' | 'obstacle'>;
 }
-
-type Make = (context: PlainContext) => ReturnType<HostedKind['factory']>;
 
 const defaultTimeoutMs = 60_000;
 /** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
@@ -105,35 +102,34 @@ export class Sleep {
 
   /** Whether an agent of this node takes a message that is meant for the registration with that claim, if for any. */
   readonly admits = (id: AgentId, claim: number | undefined): boolean => {
-    const run = this.#host.runOf(id);
-    if (run?.hasOpened === true) return run.isOpen && (claim ?? run.claim) === run.claim;
+    const instance = this.#host.instanceOf(id);
+    if (instance?.hasOpened === true) return instance.isOpen && (claim ?? instance.claim) === instance.claim;
     return claim === undefined || this.#parts.registry.lookup(id)?.claimedAt === claim;
   };
 
   // Hosting.
 
-  /** Returns a kind whose runs, under the supervisor or not, end when they are idle. */
-  kindOf(terms: KindTerms, idleMs: number, make: Make, plain: (run: RunContext) => PlainContext): SleepingKind {
+  /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
+  kindOf(terms: KindTerms, idleMs: number, make: HostedKind['factory']): SleepingKind {
     const { clock, messaging } = this.#parts;
     const idle = new IdleWatch(clock, idleMs);
     const parts = { clock, progressOf: (id: AgentId) => messaging.progressOf(id) };
-    const factory = async (run: RunContext) => {
-      const { id, signal } = run;
-      const context = plain(run);
+    const factory = async (context: PlainContext) => {
+      const { id, signal } = context;
       // A child or a member of a team lives as long as what it belongs to.
       if (kindOfId(id) !== terms.name) return make(context);
       const sleep = (): void => {
-        if (this.#host.runOf(id) !== undefined || this.kinds.sleeps(terms.name)) run.done();
+        if (this.#host.instanceOf(id) !== undefined || this.kinds.sleeps(terms.name)) context.done();
       };
       const activity: Activity = new Activity(parts, id, idleMs, sleep);
       const handler = await make({
         ...context,
         startChild: refuseChild,
-        save: (state) => activity.during(run.save(state), 'save'),
+        save: (state) => activity.during(context.save(state), 'save'),
         keepAwake: (work) => context.keepAwake(activity.during(Promise.resolve(work), 'work')),
         done: () => {
           // Otherwise it would never get the message that has woken it.
-          if (idle.get(id) === activity && activity.hasHadMessage) run.done();
+          if (idle.get(id) === activity && activity.hasHadMessage) context.done();
           else activity.idleMs = 0;
         },
       });
@@ -305,4 +301,9 @@ export class Sleep {
     // The registry may not show a wake yet.
     return registry.lookup(id)?.node ?? (await records.get(id, options))?.node;
   }
+}
+
+async function refuseChild(kind: string): Promise<never> {
+  const text = `An agent with idleMs cannot start a child of the kind '${kind}': it would end whenever its parent falls asleep. Use agents.get or agents.start.`;
+  throw new QuorateError('NOT_PERMITTED', text, { kind });
 }

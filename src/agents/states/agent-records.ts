@@ -21,7 +21,7 @@ import {
   sizeOf,
   takenSchema,
 } from './commands.ts';
-import { RecordHold } from './held-record.ts';
+import { FencedStore } from './fenced-store.ts';
 import { inRank } from './lineage.ts';
 import { RecordSession, type RecordTools } from './record-session.ts';
 import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, Taking } from './records.ts';
@@ -33,7 +33,7 @@ export type Holding =
   | Exclude<Taking, { outcome: 'taken' }>
   | {
       readonly outcome: 'taken';
-      readonly record: RecordHold;
+      readonly record: FencedStore;
       readonly saves: readonly ArchivedSave[];
       readonly input: Uint8Array | undefined;
     };
@@ -77,7 +77,7 @@ export class AgentRecords implements Records {
 
   /** Like `take`, but leaves the saves to the caller. */
   hold(wanted: Wanted, options: OrderingOptions): Promise<Holding> {
-    let record: RecordHold | undefined;
+    let record: FencedStore | undefined;
     const takeOnce = async (within: OrderingOptions): Promise<Holding> => {
       for (let other = this.#heldHere(wanted.id); other !== undefined && other !== record; ) {
         if (other.releasing === undefined) return { outcome: 'held', node: this.#tools.self };
@@ -86,7 +86,12 @@ export class AgentRecords implements Records {
       }
       const session = this.#open();
       if (record?.isHeld !== true)
-        record = new RecordHold(this.#tools, session, { id: wanted.id, kind: wanted.of, attempt: ++this.#attempts });
+        record = new FencedStore(this.#tools, session, {
+          id: wanted.id,
+          kind: wanted.of,
+          attempt: ++this.#attempts,
+          isSupervised: wanted.mode === 'supervised',
+        });
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
       const command = { kind: 'states.take', turn: session.turn, attempt, ...wanted };
@@ -163,13 +168,13 @@ export class AgentRecords implements Records {
 
   async stop(): Promise<void> {
     this.#hasStopped = true;
-    const records = [...(this.#session?.members.values() ?? [])] as RecordHold[];
+    const records = [...(this.#session?.members.values() ?? [])] as FencedStore[];
     await Promise.all(records.map(({ saving }) => saving));
     await this.#session?.close('stopped');
   }
 
-  #heldHere(id: AgentId): RecordHold | undefined {
-    return this.#session?.isOver === false ? (this.#session.members.get(id) as RecordHold | undefined) : undefined;
+  #heldHere(id: AgentId): FencedStore | undefined {
+    return this.#session?.isOver === false ? (this.#session.members.get(id) as FencedStore | undefined) : undefined;
   }
 
   #open(): RecordSession {
@@ -201,7 +206,7 @@ export class AgentRecords implements Records {
 const isUnsent = (error: unknown): boolean =>
   error instanceof QuorateError && ['NO_QUORUM', 'NO_VALIDATORS', 'REJECTED', 'WRONG_VERSION'].includes(error.code);
 
-function holdingOf(answer: Answer, record: RecordHold, session: RecordSession): Holding {
+function holdingOf(answer: Answer, record: FencedStore, session: RecordSession): Holding {
   const { id, kind } = record;
   if (!answer.ok && answer.code === 'CONFLICT') return { outcome: 'held', node: answer.data['node'] as NodeId };
   if (!answer.ok && answer.code === 'NOT_FOUND') return { outcome: 'absent' };

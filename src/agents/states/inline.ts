@@ -3,6 +3,7 @@ import { decodeLarge, decodeValue, encodeInOrder } from '../../base/encoding/cod
 import { isExtended } from '../../base/encoding/extensions.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { Value } from '../../base/value.ts';
+import type { Saved } from './lineage.ts';
 
 const field = 'quorate.encoded';
 
@@ -19,6 +20,9 @@ export function extendedIn(inline: Value): Uint8Array | undefined {
 }
 
 export const encodeInline = (inline: Value): Uint8Array => extendedIn(inline) ?? encodeInOrder(inline);
+
+export const sizeOfSaved = ({ state, stored }: Saved): number =>
+  stored?.bytes ?? (state === undefined ? 0 : encodeInline(state).length);
 
 /** Returns a copy of the user's value. */
 export function valueOfInline(inline: Value): Value {

@@ -4,6 +4,7 @@
  * A value that fits into a command is one chunk, named by its hash, so its reference is known at once. A longer one is
  * cut as for the validators, and has the same reference there.
  */
+import { whenSettled } from '../../base/catching.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, stopped } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -181,7 +182,7 @@ export class OwnStore {
       await this.flush();
     } finally {
       this.#isClosed = true;
-      await Promise.allSettled([this.#opening, this.#closing]);
+      await Promise.all([whenSettled(this.#opening), this.#closing]);
       await this.#opened?.chunks.close();
     }
   }
@@ -207,7 +208,7 @@ export class OwnStore {
     } catch (error) {
       if (isQuorateError(error, 'DATA_DIR_UNUSABLE') && this.#opening === opening) {
         this.#isDamaged = isDamage(error);
-        // Its failure is the one that is thrown here.
+        // biome-ignore lint/plugin/no-swallowed-errors: the store has failed, and that error is thrown here.
         this.#closing = this.#opened?.chunks.close().catch(() => undefined) ?? this.#closing;
         this.#opening = this.#opened = undefined;
       }

@@ -57,22 +57,25 @@ export class StatePeers {
   /** Resolves with true when the peer has the value on its disk, and with false if it cannot or will not take it. */
   async handOver(reference: ValueReference, peer: NodeId): Promise<boolean> {
     if (this.#hasStopped) return false;
-    const { network, clock, ensureConnected } = this.#parts;
+    const { network, clock, ensureConnected, onError } = this.#parts;
     using late = new Deadline(clock, patienceMs + reference.bytes / slowestBytesPerMs, () => new Error('No answer.'));
     const { signal } = late;
+    // The caller turns to another peer.
+    const report = (error: unknown): undefined => {
+      if (!signal.aborted && !isQuorateError(error)) onError(error, 'handing the state of an agent to another node');
+    };
     this.#sending.set(late, peer);
     try {
       const channel = await ensureConnected(peer, signal)
         .then(() => network.open(peer, protocol, { signal }))
-        .catch(() => undefined); // The caller turns to another peer.
+        .catch(report);
       if (channel === undefined) return false;
       const { promise, resolve } = Promise.withResolvers<boolean>();
       signal.addEventListener('abort', () => resolve(false));
       channel.listen({ onFrame: () => resolve(true), onClose: () => resolve(false) });
       channel.send(encodeReference(reference));
       const isTaken = !signal.aborted && (await promise);
-      if (isTaken)
-        channel.close().catch(() => undefined); // It has served its purpose.
+      if (isTaken) channel.close().catch(report);
       else channel.abort(new Error('The value was not taken.'));
       return isTaken;
     } finally {

@@ -5,6 +5,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { FencedStore } from './fenced-store.ts';
 
 export interface TakeOptions extends OrderingOptions {
   /** Kept if this creates the record. Default: none. */
@@ -18,35 +19,10 @@ export interface TakeOptions extends OrderingOptions {
 }
 
 export type Taking =
-  | { readonly outcome: 'taken'; readonly record: HeldRecord }
+  | { readonly outcome: 'taken'; readonly record: FencedStore }
   /** `node` is this node if it holds the record already, or is taking it. */
   | { readonly outcome: 'held'; readonly node: NodeId }
   | { readonly outcome: 'absent' };
-
-export interface HeldRecord {
-  readonly id: AgentId;
-  readonly kind: string;
-  /** Higher than that of every earlier holder. */
-  readonly token: number;
-  /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
-  readonly losses: number;
-  /** False once `signal` has aborted. Each read checks this process's clocks. */
-  readonly isHeld: boolean;
-  /** Aborts with `GRANT_LOST` when the record is no longer held. `data.reason` is `withdrawn` if it was deleted. */
-  readonly signal: AbortSignal;
-  /** Returns the input and the state that the record had when it was taken. Call it once: they are not kept. */
-  open(): readonly [input: Value, state: Value];
-  /**
-   * Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. Rejects
-   * with `GRANT_LOST`, `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`.
-   */
-  save(state: Value): Promise<void>;
-  /**
-   * Gives the record up after the saves that were begun. Resolves when others can take it, or the lease has ended.
-   * Never rejects. A `take` by this node waits for it. With `isUnfinished`, the record becomes an orphan.
-   */
-  release(options?: { readonly isUnfinished?: boolean }): Promise<void>;
-}
 
 export interface RecordInfo {
   readonly id: AgentId;

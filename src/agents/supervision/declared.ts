@@ -5,7 +5,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { KindTerms } from './kind-options.ts';
+import type { KindTerms } from '../kind-options.ts';
 import type { Placed } from './placer.ts';
 import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';

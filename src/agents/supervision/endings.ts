@@ -5,16 +5,16 @@
 import type { Clock } from '../../base/runtime/clock.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { Archiver } from './archiver.ts';
 import type { KnownAgent } from './known-agents.ts';
 import type { Resumption } from './resumption.ts';
 import type { Spec, WrittenSpec } from './spec.ts';
+import type { StateReplicator } from './state-replicator.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface EndingsParts {
   readonly clock: Clock;
   readonly specs: WrittenSpecs;
-  readonly archiver: Archiver;
+  readonly replicator: StateReplicator;
   readonly resumption: Resumption;
   /** Unregisters the last run of an ended agent. */
   readonly letGo: (id: AgentId) => void;
@@ -42,7 +42,7 @@ export class Endings {
 
   /** Returns whether no node needs to publish this spec any more. */
   isSpent(id: AgentId, spec: Spec): boolean {
-    return spec.ending !== undefined && this.isOld(spec) && !isAskedFor(spec) && this.#parts.archiver.isSafe(id);
+    return spec.ending !== undefined && this.isOld(spec) && !isAskedFor(spec) && this.#parts.replicator.isSafe(id);
   }
 
   /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
@@ -52,7 +52,7 @@ export class Endings {
     const hasExpired = this.isOld(spec) || this.#isWithdrawn(id, newest);
     // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
     if (hasExpired && (isAskedFor(spec) || this.#specs.isPublishedWithoutEnding(id))) this.#specs.write(id, spec);
-    else if (hasExpired && this.#parts.archiver.isSafe(id)) this.look(agent, newest);
+    else if (hasExpired && this.#parts.replicator.isSafe(id)) this.look(agent, newest);
     else this.#specs.adopt(id, spec);
   }
 
@@ -95,7 +95,7 @@ export class Endings {
   }
 
   #forget(id: AgentId, spec: Spec): void {
-    if (!isAskedFor(spec) && this.#parts.archiver.isSafe(id)) this.#specs.forget(id);
+    if (!isAskedFor(spec) && this.#parts.replicator.isSafe(id)) this.#specs.forget(id);
   }
 }
 

@@ -5,9 +5,9 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { placementRules } from '../kind-options.ts';
 import type { PlacementRules } from '../placement/placement.ts';
 import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
-import { placementRules } from './kind-options.ts';
 
 /** A live node that can run agents of a kind. */
 export interface KindHost {

@@ -9,11 +9,12 @@ import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
+import type { AgentInstance } from '../instance.ts';
 import { Tallies } from '../placement/tallies.ts';
-import type { SaveName } from '../states/lineage.ts';
+import type { FencedStore } from '../states/fenced-store.ts';
+import type { Saved, SaveName } from '../states/lineage.ts';
 import { shortReference } from '../states/own-store.ts';
 import { bytesOf, shrunk } from './feed-room.ts';
-import type { Run } from './run.ts';
 import type { Spec, WrittenSpec } from './spec.ts';
 
 /** The current spec of an agent, and what this node holds beyond it. */
@@ -24,6 +25,20 @@ export interface Current extends WrittenSpec {
   readonly isOwnNeeded: boolean;
   /** The values that these specs and this node's own one name. */
   readonly references: readonly ValueReference[];
+}
+
+/** The instance in this process that runs one term of a spec. */
+export interface Run {
+  readonly id: AgentId;
+  readonly kind: string;
+  readonly term: number;
+  readonly instance: AgentInstance;
+  /** The state that the agent started from or saved last in its spec; undefined until its factory is called. */
+  saved?: Saved;
+  /** Its store, if it is strong. */
+  record?: FencedStore;
+  /** When another registration took the id (`clock.now`). */
+  lostAt?: number;
 }
 
 /** Times are those of `clock.now`. Only `KnownAgents` writes the fields that are read-only. */

@@ -4,6 +4,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
+import type { HostedKind } from '../kind-options.ts';
 import type {
   AgentGroup,
   HostNode,
@@ -14,7 +15,6 @@ import type {
 } from '../placement/placement.ts';
 import { plan } from '../placement/plan.ts';
 import type { Tallies } from '../placement/tallies.ts';
-import type { HostedKind } from './kind-options.ts';
 import { beganMs } from './known-agents.ts';
 import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';

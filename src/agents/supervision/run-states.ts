@@ -1,14 +1,15 @@
-/** The states of the agents that run here: the one that a run starts from, its saves, and conflicts with other saves. */
+/** Finds the state that a run starts from and gives it a store, and resolves conflicts with the saves of other runs. */
 
-import { encodeLarge } from '../../base/encoding/codec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
-import { encodeInline, inlineOf, valueOfInline } from '../states/inline.ts';
+import type { HostedKind } from '../kind-options.ts';
+import type { AgentRecords } from '../states/agent-records.ts';
+import { recordLeaseMs } from '../states/commands.ts';
+import { inlineOf, sizeOfSaved, valueOfInline } from '../states/inline.ts';
 import {
   includes,
   isSameSave,
@@ -20,20 +21,17 @@ import {
   supersede,
 } from '../states/lineage.ts';
 import type { AgentName } from '../states/saved-states.ts';
-import type { Archiver } from './archiver.ts';
-import type { HostedKind } from './kind-options.ts';
-import { pauseAfter, type Run } from './run.ts';
-import { RunRecords, type RunRecordsParts } from './run-records.ts';
+import { encodeState } from '../states/state-store.ts';
+import type { Run } from './known-agents.ts';
+import { MergeableStore, type MergeableStoreParts } from './mergeable-store.ts';
 import { nextRun, originOf, type Spec, saveClaim } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface RunStatesParts extends RunRecordsParts {
-  readonly self: NodeId;
+export interface RunStatesParts extends MergeableStoreParts {
+  readonly records: AgentRecords;
   readonly clock: Clock;
-  readonly archiver: Archiver;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   readonly runOf: (id: AgentId) => Run | undefined;
-  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly lookAt: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -44,28 +42,40 @@ const noArchive =
   'it may have a saved state with the validators, and too few of them answer. It starts by itself when they are back.';
 const noState =
   "its saved state is on no node that can be reached now. It starts by itself when one of them is back. To go on from the last state that the validators have, call agents.resume() or run 'quorate agents resume'.";
+const stillHeld =
+  'its last run still holds its state. It starts by itself when that run has ended, or 10 s after its node was lost.';
 const noInput =
   'its input is on no node that can be reached now. It starts by itself when one of them is back, or when you stop it and start it again.';
+
+/** The first pauses are short: the validators hear of a killed holder at about the same time as this node. Milliseconds. */
+export const pauseAfter = (tries: number): number => Math.min(1_000, 25 * 1.5 ** tries);
 
 export class RunStates {
   readonly #parts: RunStatesParts;
   readonly #specs: WrittenSpecs;
-  readonly #records: RunRecords;
   /** The merges that must read or store a state. They never reject. */
   readonly #merging = new Map<AgentId, Promise<void>>();
 
   constructor(parts: RunStatesParts) {
     this.#parts = parts;
     this.#specs = parts.specs;
-    this.#records = new RunRecords(parts);
   }
 
-  /** Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not. */
-  async open(run: Run, first: Spec, signal: AbortSignal, onWait: (why: string) => void): Promise<[Value, Value]> {
+  /**
+   * Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not.
+   * `token` is that of a strong run's grant.
+   */
+  async open(
+    run: Run,
+    first: Spec,
+    { token, signal }: { readonly token: number | undefined; readonly signal: AbortSignal },
+    onWait: (why: string) => void,
+  ): Promise<[Value, Value]> {
+    if (token === undefined) run.instance.attach(new MergeableStore(this.#parts, run));
     this.#parts.states.archive.forget(run.id);
     let recorded: readonly Saved[] | undefined;
     const search = async (isAgain: boolean) => {
-      if (run.token !== undefined) recorded ??= await this.#records.take(run, signal);
+      if (token !== undefined) recorded ??= await this.#takeRecord(run, token, signal);
       return this.#search(run, first, isAgain, recorded);
     };
     for (let searches = 0; ; searches++) {
@@ -80,6 +90,27 @@ export class RunStates {
     }
   }
 
+  /**
+   * Returns the saves in the record of a strong run. Its spec keeps the state that it started from, and says with
+   * `isRecorded` that the validators have later ones. Throws if another run holds the record, or without a quorum.
+   */
+  async #takeRecord(run: Run, token: number, signal: AbortSignal): Promise<readonly Saved[]> {
+    const { records, specs, states } = this.#parts;
+    const { id, kind, term } = run;
+    const taken = await records.hold({ id, of: kind, mode: 'supervised', token }, { signal, timeoutMs: recordLeaseMs });
+    if (taken.outcome !== 'taken') throw new QuorateError('CONFLICT', stillHeld, { id });
+    try {
+      const spec = specs.ofRun(id, term);
+      if (spec?.isRecorded === false) specs.write(id, spec, { isRecorded: true });
+    } catch (error) {
+      void taken.record.release();
+      throw error;
+    }
+    run.record = taken.record;
+    run.instance.attach(taken.record);
+    return taken.saves.map((save) => states.savedOf(save));
+  }
+
   /** Returns the reason if something is out of reach, and undefined if the state has changed meanwhile. */
   async #search(
     run: Run,
@@ -87,7 +118,7 @@ export class RunStates {
     isAgain: boolean,
     recorded: readonly Saved[] | undefined,
   ): Promise<[Value, Value] | string | undefined> {
-    const { states, archiver } = this.#parts;
+    const { states, replicator } = this.#parts;
     const { id } = run;
     const current = (): Spec => this.#specs.newest(id)?.spec ?? first;
     await states.archive.follow();
@@ -96,7 +127,7 @@ export class RunStates {
       if (!this.#reconcileNow(run, recorded)) return undefined;
       // The archive may be ahead of an ended agent's spec, and of one whose host died during a save.
     } else if (isAgain || !first.hasWorked || (current().stored?.bytes ?? 0) > maxStateBytes || isUnknown()) {
-      const isAnswered = await archiver.consult(id);
+      const isAnswered = await replicator.consult(id);
       if (!this.#reconcileNow(run)) return undefined;
       if (!isAnswered && (isUnknown() || (current().savedAt === 0 && states.archive.isReachable))) return noArchive;
     }
@@ -108,7 +139,7 @@ export class RunStates {
     if (!isSameSave(saved, current())) return undefined;
     if (state === undefined || input === undefined) return state === undefined ? noState : noInput;
     run.saved = savedOf(current());
-    run.record?.replace([run.saved], sizeOf(run.saved));
+    run.record?.replace([run.saved], sizeOfSaved(run.saved));
     // The kind is eventual now, and the spec has caught up with the record.
     if (run.record === undefined && current().isRecorded && current().term === run.term)
       this.#specs.write(id, current(), { isRecorded: false });
@@ -125,52 +156,9 @@ export class RunStates {
   /** Returns false if the run has been replaced. */
   #reconcileNow({ id, term }: Run, recorded: readonly Saved[] = []): boolean {
     const { spec, rivals = [] } = this.#specs.newest(id) ?? {};
-    if (spec?.term !== term || spec.host !== this.#parts.self) return false;
+    if (spec?.term !== term || spec.host !== this.#specs.self) return false;
     this.reconcile(id, spec, [...recorded, ...rivals.map((rival) => rival.spec)]);
     return true;
-  }
-
-  /** As `AgentContext.save`. */
-  async save(run: Run, state: Value): Promise<void> {
-    const bytes = encode(run, state);
-    const { record } = run;
-    if (record !== undefined) return run.saves.save(bytes, (latest) => this.#records.save(record, latest));
-    if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length)) this.#saveInline(run, bytes);
-    else await run.saves.save(bytes, (latest) => this.#saveEncoded(run, latest));
-    await this.#parts.settled({ gathers: true });
-  }
-
-  #saveInline(run: Run, bytes: Uint8Array): void {
-    const spec = this.#specOf(run);
-    const parent = run.saved ?? spec;
-    const { refusal } = this.#parts.archiver;
-    if (refusal !== undefined && bytes.length > sizeOf(parent)) throw refusal;
-    this.#write(run, this.#specs.nextSave(run.id, spec, parent, inlineOf(bytes)));
-  }
-
-  async #saveEncoded(run: Run, bytes: Uint8Array): Promise<void> {
-    if (this.#specs.hasRoomFor(bytes.length)) return this.#saveInline(run, bytes);
-    const spec = this.#specOf(run);
-    const parent = run.saved ?? spec;
-    const saved = this.#specs.nextSave(run.id, spec, parent, undefined);
-    const need = bytes.length > sizeOf(parent) ? 'new' : 'open';
-    await this.#parts.states.keep(run, saved, bytes, need, (stored) => this.#write(run, { ...saved, stored }));
-  }
-
-  #write(run: Run, saved: Saved): void {
-    this.#specs.write(run.id, this.#specOf(run), saved);
-    // The entry has a copy, which the agent cannot modify.
-    run.saved = savedOf(this.#specs.own(run.id) ?? saved);
-  }
-
-  /** Returns the spec under which the run may save. Throws `NOT_REGISTERED`. */
-  #specOf({ id, term }: Run): Spec {
-    const spec = this.#specs.newest(id)?.spec;
-    // The node that stopped the agent may have seen only an earlier term.
-    const isEnding = spec?.ending !== undefined && spec.term <= nextRun(term);
-    if (spec !== undefined && (isEnding || (spec.term === term && spec.host === this.#parts.self))) return spec;
-    const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
-    throw new QuorateError('NOT_REGISTERED', text, { agent: id });
   }
 
   /**
@@ -233,7 +221,7 @@ export class RunStates {
   /** Returns undefined if `merge` throws, or its result cannot be saved. */
   #merge(agent: AgentName, merge: Merge, winner: Value, loser: Value): Uint8Array | undefined {
     try {
-      return encode(agent, merge(winner, loser));
+      return encodeState(agent.id, merge(winner, loser));
     } catch (error) {
       this.#parts.onError(error, `merge of the kind '${agent.kind}'`);
       return undefined;
@@ -243,10 +231,10 @@ export class RunStates {
   /** Merges between two runs, since the saves of a busy agent would outdate every result. The next round tries again. */
   async #mergeStored(agent: AgentName, merge: Merge, other: Saved): Promise<void> {
     const { id } = agent;
-    const { self, states, runOf, lookAt } = this.#parts;
+    const { states, runOf, lookAt } = this.#parts;
     const hosted = (): Spec | undefined => {
       const spec = this.#specs.newest(id)?.spec;
-      return spec?.host === self && spec.ending === undefined && !includes(spec, other) ? spec : undefined;
+      return spec?.host === this.#specs.self && spec.ending === undefined && !includes(spec, other) ? spec : undefined;
     };
     const otherState = await this.#valueOf(agent, other.state, other.stored);
     const spec = hosted();
@@ -270,8 +258,3 @@ export class RunStates {
     else await states.keep(agent, saved, merged, 'accepted', (stored) => publish({ ...saved, stored }));
   }
 }
-
-const sizeOf = ({ state, stored }: Saved): number =>
-  stored?.bytes ?? (state === undefined ? 0 : encodeInline(state).length);
-
-const encode = ({ id }: AgentName, state: Value): Uint8Array => encodeLarge(`The state of agent '${id}'`, state);

@@ -1,58 +1,54 @@
-/** Starts and ends the agents that run in this process, and writes their specs. */
+/** The owner of the supervised instances in this process: starts and stops them, and writes their specs. */
 
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { describeThrown, withCauses } from '../../base/thrown.ts';
+import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { LostEvent } from '../../protocols/registry/registry.ts';
-import type { Agents, FailedAgent } from '../agents.ts';
+import { isRetryable } from '../../protocols/coordination/client/client.ts';
+import type { LostEvent, Registry } from '../../protocols/registry/registry.ts';
+import type { FailedAgent } from '../agents.ts';
+import {
+  AgentInstance,
+  backoffMs,
+  failureText,
+  goodRunMs,
+  type InstanceOwner,
+  type InstanceParts,
+} from '../instance.ts';
+import type { HostedKind } from '../kind-options.ts';
 import { includes } from '../states/lineage.ts';
 import { maxFailureBytes } from './entries.ts';
-import type { HostedKind } from './kind-options.ts';
-import type { KnownAgent, KnownAgents } from './known-agents.ts';
+import type { KnownAgent, KnownAgents, Run } from './known-agents.ts';
 import type { Placed } from './placer.ts';
-import { grantEnded, Run, type RunTools } from './run.ts';
-import { RunStates, type RunStatesParts } from './run-states.ts';
+import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver' | 'records'> {
+export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf'> {
+  readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
   readonly self: NodeId;
-  readonly specs: WrittenSpecs;
-  /** The kinds that this node hosts, by name. */
-  readonly kinds: ReadonlyMap<string, HostedKind>;
   /** Chooses a node for each agent, in order. */
   readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
   /** Whether this node may run the agent beside those that run here. */
   readonly hasRoom: (wanted: Placed) => boolean;
-  /**
-   * Resolves when all writes are on disk, if this node has one, and have been sent to other nodes.
-   * `gathers` batches them with writes that follow soon. Rejects with `DATA_DIR_UNUSABLE`.
-   */
-  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;
-  readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onFailed: (failed: FailedAgent) => void;
-  /** Schedules a check of the agent. */
-  readonly lookAt: (id: AgentId) => void;
   /** Reports the error if `work` rejects. */
   readonly go: (id: AgentId, work: Promise<void>) => void;
 }
 
-/** A run of this length resets the count of consecutive failures. Milliseconds. */
-const goodRunMs = 60_000;
 /** A permanent agent that finishes sooner counts as failed, so that it cannot restart in a busy loop. Milliseconds. */
 const shortestRunMs = 1_000;
 /** The longest `avoid` list of a spec. */
 const mostAvoided = 16;
-const firstRestMs = 100;
-const longestRestMs = 30_000;
 /** How long a node that shuts down waits for a takeover, in addition to `startTimeoutMs`. Milliseconds. */
 const takeOverMs = 10_000;
+/** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
+const grantEnded = new Error('Its grant has ended.');
 const finishesAtOnce =
   "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
 
@@ -84,7 +80,7 @@ export class Runs {
   /** Unregisters an ended run, so that messages stop waiting here. */
   letGo(id: AgentId): void {
     const run = this.#agents.get(id)?.leaving;
-    if (run !== undefined) this.#parts.go(id, run.leave());
+    if (run !== undefined) this.#parts.go(id, run.instance.leave());
   }
 
   /** Moves agents to other nodes. Agents that fit nowhere else end only if `mustEnd`. */
@@ -108,7 +104,7 @@ export class Runs {
         () => true,
         (error: unknown) => this.#parts.onError(error, `moving agent ${run.id}`),
       );
-      if (host === undefined || isHanded !== true) await run.leave();
+      if (host === undefined || isHanded !== true) await run.instance.leave();
       await this.#gone(run);
     });
     await Promise.all([...moving, ...[...leaving, ...pinned].map((run) => this.#gone(run))]);
@@ -119,9 +115,9 @@ export class Runs {
   }
 
   /** Resolves when the run is unregistered. Unregisters it if no other node takes over in time. */
-  async #gone(run: Run): Promise<void> {
-    await within(this.#parts.clock, run.startTimeoutMs + takeOverMs, run.left);
-    await run.leave();
+  async #gone({ instance }: Run): Promise<void> {
+    await within(this.#parts.clock, instance.kind.terms.startTimeoutMs + takeOverMs, instance.left);
+    await instance.leave();
   }
 
   /** Returns the term of a run on another node. The larger side of a partition outranks the smaller side. */
@@ -148,28 +144,53 @@ export class Runs {
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
     }
-    const run: Run = new Run(id, spec, this.#parts, {
-      ...kind,
-      open: (signal) => this.states.open(run, spec, signal, (error) => this.#onWait(run, error, true)),
-      save: (state) => this.states.save(run, state),
-      delayed: (error) => this.#onDelayed(run, error),
-      ended: (error) => this.#parts.go(id, this.#ended(run, error)),
-      noteEnd: () => this.#noteEnd(id),
-      lost: (event) => this.#onLost(run, event),
-      startChild: this.#parts.startChild(id),
-    });
+    const owner = this.#ownerOf(() => run, spec, kind.terms.consistency === 'strong');
+    const run: Run = {
+      id,
+      kind: spec.kind,
+      term: spec.term,
+      instance: new AgentInstance(id, kind, this.#parts, owner),
+    };
     this.#agents.setRun(id, run);
     this.#parts.go(id, this.#context.run(this.#start, this, run));
   }
 
+  #ownerOf(run: () => Run, spec: Spec, needsGrant: boolean): InstanceOwner {
+    const ended = (error: unknown): void => this.#parts.go(run().id, this.#ended(run(), error));
+    return {
+      claim: claimStamp(spec),
+      needsGrant,
+      staysRegistered: true,
+      open: (token, signal) =>
+        this.states.open(run(), spec, { token, signal }, (why) => this.#onWait(run(), why, true)),
+      // A strong agent waits while an earlier grant lasts, or the validators are unreachable.
+      retryMs: (error, tries) => {
+        if (!needsGrant || !(isRetryable(error) || isQuorateError(error, 'ALREADY_REGISTERED'))) return undefined;
+        this.#onDelayed(run(), error);
+        return pauseAfter(tries);
+      },
+      onDone: () => ended(undefined),
+      onFailed: ended,
+      onLost: (event) => {
+        if (event !== undefined) this.#onLost(run(), event);
+        else if (!run().instance.isStopping) ended(grantEnded);
+      },
+    };
+  }
+
   async #start(run: Run): Promise<void> {
-    const { id } = run;
+    const { id, instance } = run;
     try {
-      await this.#agents.get(id)?.leaving?.leave();
-      await run.start();
-      const spec = this.#specs.newest(id)?.spec;
+      await this.#agents.get(id)?.leaving?.instance.leave();
+      await instance.start();
+      if (instance.isStopping) {
+        // The run was ended while it started. `agents.stop` must not resolve before that is on disk.
+        await this.#noteEnd(id);
+        await instance.unregister();
+      }
+      const spec = this.#specs.ofRun(id, run.term);
       // This write confirms to other nodes that the host runs the agent.
-      if (spec?.term === run.term && spec.host === this.#self) {
+      if (spec !== undefined) {
         const isTemporary = this.#kinds.get(run.kind)?.terms.restart === 'temporary';
         const error = spec.failures === 0 ? undefined : spec.error;
         this.#specs.write(id, spec, {
@@ -188,14 +209,14 @@ export class Runs {
   #onDelayed(run: Run, reason: unknown): void {
     const error = isQuorateError(reason, 'ALREADY_REGISTERED')
       ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder was last heard of.'
-      : textOf(reason).replace(/^QuorateError: /, '');
+      : failureText(describeThrown(reason)).replace(/^QuorateError: /, '');
     this.#onWait(run, error, false);
   }
 
   #onWait({ id, term }: Run, reason: string, isWaiting: boolean): void {
-    const spec = this.#specs.newest(id)?.spec;
+    const spec = this.#specs.ofRun(id, term);
     const error = reason.slice(0, 1_024).toWellFormed();
-    if (spec?.term !== term || spec.host !== this.#self || spec.error === error) return;
+    if (spec === undefined || spec.error === error) return;
     this.#specs.write(id, spec, { error, isWaiting });
   }
 
@@ -204,7 +225,7 @@ export class Runs {
     const { clock, lookAt } = this.#parts;
     if (failures === 0) return false;
     if (agent.rest?.term !== term) {
-      const restMs = Math.min(longestRestMs, firstRestMs * 2 ** (failures - 1));
+      const restMs = backoffMs(failures);
       agent.rest = { term, until: clock.now() + restMs };
       clock.after(restMs, () => lookAt(agent.id));
     }
@@ -213,8 +234,9 @@ export class Runs {
     return false;
   }
 
-  #end(run: Run, reason: Error): Promise<void> {
-    return this.#context.run(run.end, run, reason);
+  /** New messages wait, and follow the agent to its next node. */
+  #end({ instance }: Run, reason: Error): Promise<void> {
+    return this.#context.run(instance.stop, instance, { reason, drain: 'calls' });
   }
 
   /** Handles a run that finished or failed; `error` is undefined if it finished. */
@@ -222,14 +244,14 @@ export class Runs {
     const { id } = run;
     if (this.get(id) !== run) return;
     await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
-    await run.leave();
+    await run.instance.leave();
     if (this.get(id) === run) this.#agents.setRun(id, undefined);
-    const spec = this.#specs.newest(id)?.spec;
-    if (spec?.term === run.term && spec.host === this.#self) this.#restart(run, spec, error);
+    const spec = this.#specs.ofRun(id, run.term);
+    if (spec !== undefined) this.#restart(run, spec, error);
     this.#parts.lookAt(id);
   }
 
-  #restart({ id, ranMs }: Run, spec: Spec, thrown: unknown): void {
+  #restart({ id, instance: { ranMs } }: Run, spec: Spec, thrown: unknown): void {
     const kind = this.#kinds.get(spec.kind);
     if (kind === undefined) return;
     const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.terms;
@@ -248,7 +270,7 @@ export class Runs {
       ranMs >= goodRunMs ? 1 : spec.failures + 1,
       isCrowdedOut ? maxFailures : Number.POSITIVE_INFINITY,
     );
-    const error = thrown === undefined ? finishesAtOnce : textOf(thrown);
+    const error = thrown === undefined ? finishesAtOnce : failureText(describeThrown(thrown));
     if (restart === 'temporary' || failures > maxFailures) {
       const failure = thrown === undefined ? undefined : encodeValue(describeThrown(thrown, maxFailureBytes));
       this.#specs.write(id, spec, { ...over, term, failures, error, failure, ending: 'failed' });
@@ -263,6 +285,7 @@ export class Runs {
   }
 
   #onLost(run: Run, { reason, winner, record }: LostEvent): void {
+    run.lostAt = this.#parts.clock.now();
     // It lost to another run of the same agent, whose spec may still be in flight.
     if (reason === 'conflict' && winner?.kind === record.kind) return;
     const why = reason === 'lease' ? grantEnded : new Error('Its id belongs to another registration.');
@@ -286,9 +309,9 @@ export class Runs {
     // A stand-in or a run that waits for a grant cannot take it.
     const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.consistency === 'strong';
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
-    if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.leave();
+    if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.instance.leave();
     this.#parts.lookAt(id);
-    await run.left;
+    await run.instance.left;
     if (agent.leaving === run) agent.leaving = undefined;
   }
 
@@ -315,10 +338,4 @@ export class Runs {
       this.#parts.onError(error, `the end of agent ${id}`);
     }
   }
-}
-
-/** Returns an error as text that fits into a spec. */
-function textOf(thrown: unknown): string {
-  const described = describeThrown(thrown);
-  return withCauses(`${described.name}: ${described.message}`, described).slice(0, 1_024).toWellFormed();
 }

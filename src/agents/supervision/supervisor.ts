@@ -14,24 +14,23 @@ import { every } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
-import { Archiver } from './archiver.ts';
+import type { HostedKind } from '../kind-options.ts';
 import { Comeback, type ComebackParts } from './comeback.ts';
 import { decide, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
 import { Endings } from './endings.ts';
 import { agentOfKey, isKindKey } from './entries.ts';
-import { Holdings } from './holdings.ts';
 import { Keeper, type KeeperParts } from './keeper.ts';
-import type { HostedKind } from './kind-options.ts';
 import type { Current, KnownAgent } from './known-agents.ts';
 import { Pacer } from './pacer.ts';
 import { Runs, type RunsParts } from './runs.ts';
 import { nextRun, type Spec, type WrittenSpec } from './spec.ts';
+import { StateReplicator } from './state-replicator.ts';
 import { Waiters } from './waiters.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface SupervisorParts
-  extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'archiver'>,
+  extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'replicator'>,
     Pick<KeeperParts, 'entries' | 'resumption' | 'isUnclear'>,
     Pick<ComebackParts, 'former'> {
   readonly hlc: HybridClock;
@@ -51,14 +50,13 @@ const longWaitMs = 10_000;
 
 export class Supervisor {
   readonly specs: WrittenSpecs;
-  readonly archiver: Archiver;
+  readonly replicator: StateReplicator;
   readonly waiters: Waiters;
   readonly #parts: SupervisorParts;
   readonly #self: NodeId;
   readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
   readonly #endings: Endings;
-  readonly #holdings: Holdings;
   readonly #keeper: Keeper;
   readonly #pacer: Pacer;
   readonly #comeback: Comeback;
@@ -83,16 +81,15 @@ export class Supervisor {
       this.#look();
     };
     const lookAgain = (): void => this.#lookAgain();
-    const archiver = new Archiver({ ...parts, lookAt });
-    const runs = new Runs({ ...parts, self: this.#self, archiver, lookAt, go: (id, work) => this.#go(id, work) });
-    const endings = new Endings({ ...parts, archiver, letGo: (id) => runs.letGo(id) });
+    const replicator = new StateReplicator({ ...parts, lookAt });
+    const runs = new Runs({ ...parts, self: this.#self, replicator, lookAt, go: (id, work) => this.#go(id, work) });
+    const endings = new Endings({ ...parts, replicator, letGo: (id) => runs.letGo(id) });
     const declarations = new Declarations({ ...parts, lookAgain });
-    this.archiver = archiver;
+    this.replicator = replicator;
     this.waiters = new Waiters(clock);
     this.#runs = runs;
     this.#endings = endings;
     this.#declarations = declarations;
-    this.#holdings = new Holdings(parts);
     this.#keeper = new Keeper({ ...parts, runs, endings, declarations, lookAgain });
     this.#comeback = new Comeback({ ...parts, endings, lookAgain, guard: (id, act) => this.#guard(id, act) });
     // Callers may wait for agents of other nodes until the registry stops.
@@ -117,7 +114,7 @@ export class Supervisor {
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const part of [this.#comeback, this.archiver, this.#holdings, this.#pacer]) part.stop();
+    for (const part of [this.#comeback, this.replicator, this.#pacer]) part.stop();
   }
 
   /** Returns the agents that have been unable to start for a while. */
@@ -136,7 +133,7 @@ export class Supervisor {
   /** Lets the agents whose states are out of reach go on without them. */
   giveUpStates(): void {
     for (const { id, current } of [...this.specs.agents.unsettled]) {
-      if (current?.spec.isWaiting === true) this.#go(id, this.archiver.giveUpState(id));
+      if (current?.spec.isWaiting === true) this.#go(id, this.replicator.giveUpState(id));
     }
   }
 
@@ -188,7 +185,7 @@ export class Supervisor {
     this.#lookAgain();
     if (!this.#parts.resumption.isCurrent) return;
     this.#endings.trim();
-    this.#holdings.sweep();
+    this.replicator.sweep();
   }
 
   /** Until this node is current, a round would check nothing, and only delay the first real one. */
@@ -271,8 +268,7 @@ export class Supervisor {
     const { spec } = newest;
     const isHosted = this.#isHosted(id, newest);
     this.specs.agents.unsettle(id);
-    this.archiver.look(id);
-    this.#holdings.look(id);
+    this.replicator.look(id);
     this.#noteWaiting(agent, spec, isHosted);
     if (this.#comeback.awaits(agent, newest, isHosted)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.
@@ -321,7 +317,7 @@ export class Supervisor {
   /** Returns whether a hosted agent needs no check until one of its specs, its registration or its kind changes. */
   #isUndisturbed({ id, run, waitingSince, ignoredBorn }: KnownAgent, { spec, rivals }: Current): boolean {
     const isPending = (waitingSince ?? ignoredBorn ?? spec.aside ?? run?.lostAt) !== undefined || rivals.length > 0;
-    return !isPending && this.#parts.registry.lookup(id)?.node === spec.host && !this.archiver.isBusyWith(id);
+    return !isPending && this.#parts.registry.lookup(id)?.node === spec.host && !this.replicator.isBusyWith(id);
   }
 
   #noteWaiting(agent: KnownAgent, { ending, isWaiting, failures, hasBegun }: Spec, isHosted: boolean): void {

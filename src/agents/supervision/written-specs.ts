@@ -107,6 +107,12 @@ export class WrittenSpecs {
     return isValid ? current : this.#select(id);
   }
 
+  /** Returns the current spec, if it still has this node run this term. */
+  ofRun(id: AgentId, term: number): Spec | undefined {
+    const spec = this.newest(id)?.spec;
+    return spec?.term === term && spec.host === this.self ? spec : undefined;
+  }
+
   /** Adds saves of the archive to the rivals of an agent. */
   offer(id: AgentId, saves: readonly Saved[]): void {
     const { author, spec } = this.newest(id) ?? {};

@@ -43,7 +43,6 @@ export function agentsOver<Custom>(
     isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),
     // In a mesh of one process there are no other nodes to wait for.
     settleMs: options.mode === 'local' ? 0 : 1_000,
-    hold: (agent) => messaging.hold(agent),
     messaging,
     features: {
       membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),

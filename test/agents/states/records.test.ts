@@ -2,9 +2,10 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
 import { recordLeaseMs } from '../../../src/agents/states/commands.ts';
+import type { FencedStore } from '../../../src/agents/states/fenced-store.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import { descend, type Saved, supersede } from '../../../src/agents/states/lineage.ts';
-import type { HeldRecord, TakeOptions } from '../../../src/agents/states/records.ts';
+import type { TakeOptions } from '../../../src/agents/states/records.ts';
 import { ArchiveReducer } from '../../../src/agents/states/reducer.ts';
 import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
@@ -18,7 +19,7 @@ function scene() {
   const node = (identity = createIdentity()) => {
     const tools = shared.node(identity);
     const records = new AgentRecords(tools);
-    const take = async (id: string, options?: TakeOptions): Promise<HeldRecord> => {
+    const take = async (id: string, options?: TakeOptions): Promise<FencedStore> => {
       const taking = await records.take(id, 'chat', options);
       if (taking.outcome !== 'taken') throw new Error(taking.outcome);
       return taking.record;
@@ -197,7 +198,7 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
     const { shared, a, b, node, pass } = scene();
     const reader = node();
     const model = new Map<string, { state: number | undefined; token: number }>();
-    const held = new Map<string, HeldRecord>();
+    const held = new Map<string, FencedStore>();
     for (const [index, { act, who, id, faults }] of steps.entries()) {
       const self = who === 0 ? a : b;
       const record = held.get(who + id);

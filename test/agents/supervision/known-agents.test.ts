@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Tallies } from '../../../src/agents/placement/tallies.ts';
-import { type KnownAgent, KnownAgents } from '../../../src/agents/supervision/known-agents.ts';
-import type { Run } from '../../../src/agents/supervision/run.ts';
+import { type KnownAgent, KnownAgents, type Run } from '../../../src/agents/supervision/known-agents.ts';
 import { freshSpec, type WantedSpec } from '../../../src/agents/supervision/spec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 

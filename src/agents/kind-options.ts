@@ -8,12 +8,13 @@ import {
   type Problems,
   text,
   wholeFrom,
-} from '../../base/checks/arguments.ts';
-import { fieldNames } from '../../crdt/registry/record-fields.ts';
-import { metadataProblems } from '../../protocols/registry/metadata.ts';
-import type { AgentKindOptions } from '../agents.ts';
-import type { RunFactory } from '../context.ts';
-import type { PlacementRules } from '../placement/placement.ts';
+} from '../base/checks/arguments.ts';
+import { fieldNames } from '../crdt/registry/record-fields.ts';
+import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import { metadataProblems } from '../protocols/registry/metadata.ts';
+import type { AgentKindOptions } from './agents.ts';
+import type { PlainContext } from './context.ts';
+import type { PlacementRules } from './placement/placement.ts';
 
 const hour = 3_600_000;
 const flag = v.optional(v.boolean('must be true or false'), false);
@@ -62,7 +63,7 @@ export type KindTerms = ReturnType<typeof kindTerms>;
 
 export interface HostedKind {
   readonly terms: KindTerms;
-  readonly factory: RunFactory;
+  readonly factory: (context: PlainContext) => AgentHandler | Promise<AgentHandler>;
 }
 
 /** Throws `INVALID_ARGUMENT` with `data.fields`. */

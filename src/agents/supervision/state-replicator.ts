@@ -1,9 +1,15 @@
 /**
- * Brings to the archive the states that the feeds will not keep: those of ended agents, and those that a spec names by
- * reference. It also shows the hosts of agents what the archive has beyond their specs.
+ * Copies the states of eventual agents in the background, to where they outlast a node.
+ *
+ * - To the archive go those that the feeds will not keep: of ended agents, and those that a spec names by reference.
+ *   Without a quorum, large ones go to peers. Hosts are shown what the archive has beyond their specs.
+ * - To this node's disk goes every small value that a spec names by reference, so that any node can take such an agent
+ *   over, as if the value were in the feed. What no spec names is dropped.
  */
 
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Archive } from '../states/archive.ts';
@@ -14,7 +20,7 @@ import type { SavedStates } from '../states/saved-states.ts';
 import { freshSpec, nextRun, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface ArchiverParts {
+export interface StateReplicatorParts {
   readonly clock: Clock;
   readonly specs: WrittenSpecs;
   readonly states: SavedStates;
@@ -27,17 +33,25 @@ export interface ArchiverParts {
 const maxWorking = 8;
 /** How long a refusal by the validators holds, before they are asked again. Milliseconds. */
 const refusedMs = 5_000;
+/** The most values that are fetched together: 4 MiB. */
+const batchSize = 256;
+/** The most peers that are asked for them, besides the author of the spec. */
+const maxAsked = 4;
 
-export class Archiver {
-  readonly #parts: ArchiverParts;
+export class StateReplicator {
+  readonly #parts: StateReplicatorParts;
   readonly #specs: WrittenSpecs;
   readonly #archive: Archive;
   readonly #due = new Set<AgentId>();
   readonly #working = new Set<AgentId>();
+  /** The agents of which this node's disk lacks a value. */
+  readonly #lacking = new Set<AgentId>();
+  #isPulling = false;
+  #isSweeping = false;
   #refused: { readonly error: QuorateError; readonly at: number } | undefined;
   #hasStopped = false;
 
-  constructor(parts: ArchiverParts) {
+  constructor(parts: StateReplicatorParts) {
     this.#parts = parts;
     this.#specs = parts.specs;
     this.#archive = parts.states.archive;
@@ -65,9 +79,23 @@ export class Archiver {
 
   /** Does in the background what the agent needs. */
   look(id: AgentId): void {
-    if (this.#hasStopped || this.#working.has(id) || !this.#isDue(id)) return;
-    this.#due.add(id);
-    this.#work();
+    this.#archiveSoon(id);
+    if (this.#lackingOf(id).length === 0) return;
+    this.#lacking.add(id);
+    if (!this.#isPulling) this.#pull().catch((error: unknown) => this.#report(error));
+  }
+
+  /** Drops from this node's disk what no spec names. */
+  sweep(): void {
+    const { specs, states } = this.#parts;
+    if (this.#isSweeping || states.store.isEmpty) return;
+    this.#isSweeping = true;
+    states.store
+      .sweep([...specs.agents.referring].flatMap(({ current }) => current?.references ?? []))
+      .catch((error: unknown) => this.#report(error))
+      .finally(() => {
+        this.#isSweeping = false;
+      });
   }
 
   /** Returns whether work on the agent is under way, or must be tried again. */
@@ -140,6 +168,12 @@ export class Archiver {
     this.#specs.write(id, spec, { ...this.#specs.nextSave(id, spec, spec, state), stored, term: nextRun(spec.term) });
   }
 
+  #archiveSoon(id: AgentId): void {
+    if (this.#hasStopped || this.#working.has(id) || !this.#isDue(id)) return;
+    this.#due.add(id);
+    this.#work();
+  }
+
   #isDue(id: AgentId): boolean {
     const own = this.#specs.own(id);
     if (own === undefined) return false;
@@ -202,7 +236,7 @@ export class Archiver {
         .then((isDone) => {
           this.#working.delete(id);
           // It may have changed meanwhile. What has failed waits for the next round.
-          if (isDone) this.look(id);
+          if (isDone) this.#archiveSoon(id);
           this.#work();
         });
     }
@@ -243,6 +277,39 @@ export class Archiver {
     const isFiled = await this.#archive.save(id, { kind, savedAt, lineage, state }, 'open');
     if (isFiled) this.#refused = undefined;
     return isFiled;
+  }
+
+  #lackingOf(id: AgentId): readonly ValueReference[] {
+    const { specs, states } = this.#parts;
+    const references = specs.agents.get(id)?.current?.references ?? [];
+    return references.filter((value) => value.bytes <= maxStateBytes && !states.store.has(value));
+  }
+
+  async #pull(): Promise<void> {
+    const { specs, states } = this.#parts;
+    this.#isPulling = true;
+    try {
+      // The store knows what it holds once it is open.
+      await states.store.ready();
+      while (this.#lacking.size > 0 && !this.#hasStopped) {
+        const ids = [...this.#lacking.values().take(batchSize)];
+        for (const id of ids) this.#lacking.delete(id);
+        for (const [author, named] of Map.groupBy(ids, (id) => specs.newest(id)?.author as NodeId)) {
+          const others = specs.hosts.storers();
+          const peers = [...others.filter((node) => node === author), ...others.slice(0, maxAsked)];
+          await states.pull(
+            named.flatMap((id) => this.#lackingOf(id)),
+            peers,
+          );
+        }
+      }
+    } finally {
+      this.#isPulling = false;
+    }
+  }
+
+  #report(error: unknown): void {
+    if (!this.#hasStopped) this.#parts.onError(error, 'keeping the saved states of agents');
   }
 }
 

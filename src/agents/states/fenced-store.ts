@@ -1,6 +1,5 @@
-/** One take of a record by this node, from the command until its release. */
+/** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
 import * as v from 'valibot';
-import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -10,8 +9,7 @@ import type { RetryOptions } from '../../protocols/coordination/client/ordering.
 import { recordLeaseMs } from './commands.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { RecordSession, RecordTools, SessionMember } from './record-session.ts';
-import type { HeldRecord } from './records.ts';
-import { SaveTurns } from './save-turns.ts';
+import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 
 const whyLost: Partial<Record<LossReason, string>> = {
   released: 'its run has ended',
@@ -21,11 +19,14 @@ const whyLost: Partial<Record<LossReason, string>> = {
 const leaseEnded =
   "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
 
-export class RecordHold implements HeldRecord, SessionMember {
+export class FencedStore implements StateStore, SessionMember {
   readonly id: AgentId;
   readonly kind: string;
   readonly attempt: number;
+  /** A spec knows the agent. */
+  readonly isSupervised: boolean;
   token = 0;
+  /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
   losses = 0;
   /** A copy of the take may still be on its way. */
   isDoubtful = false;
@@ -36,7 +37,7 @@ export class RecordHold implements HeldRecord, SessionMember {
   readonly #lost = new AbortController();
   /** Aborts the release. */
   readonly #done = new AbortController();
-  readonly #turns = new SaveTurns();
+  readonly #queue = new SaveQueue((state) => this.#write(state));
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
   #bytes = 0;
@@ -45,16 +46,18 @@ export class RecordHold implements HeldRecord, SessionMember {
   constructor(
     tools: RecordTools,
     session: RecordSession,
-    { id, kind, attempt }: Pick<RecordHold, 'id' | 'kind' | 'attempt'>,
+    { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
   ) {
     this.#tools = tools;
     this.#session = session;
     this.id = id;
     this.kind = kind;
     this.attempt = attempt;
+    this.isSupervised = isSupervised;
     session.members.set(id, this);
   }
 
+  /** `data.reason` of its reason is `withdrawn` if the record was deleted. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
@@ -63,9 +66,8 @@ export class RecordHold implements HeldRecord, SessionMember {
     return !this.#session.isOver && !this.signal.aborted;
   }
 
-  /** Settles when the saves that were begun have. */
   get saving(): Promise<void> | undefined {
-    return this.#turns.last;
+    return this.#queue.last;
   }
 
   /** Makes the next save replace these too. It may have as many `bytes` at the quota. */
@@ -84,6 +86,7 @@ export class RecordHold implements HeldRecord, SessionMember {
     this.#start = [input, state];
   }
 
+  /** Returns what `Records.take` has loaded. Call it once: that is not kept. */
   open(): readonly [input: Value, state: Value] {
     const start = this.#start;
     if (start === undefined) throw new Error(`The record of agent '${this.id}' was opened twice.`);
@@ -91,16 +94,15 @@ export class RecordHold implements HeldRecord, SessionMember {
     return start;
   }
 
+  /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
   async save(state: Value): Promise<void> {
-    await this.saveEncoded(encodeLarge(`The state of agent '${this.id}'`, state));
-  }
-
-  async saveEncoded(state: Uint8Array): Promise<void> {
+    const bytes = encodeState(this.id, state);
     if (!this.isHeld) throw this.signal.reason;
     if (this.releasing !== undefined) throw this.#lossOf('released');
-    await this.#turns.save(state, (latest) => this.#write(latest));
+    await this.#queue.save(bytes);
   }
 
+  /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */
   release({ isUnfinished = false } = {}): Promise<void> {
     this.releasing ??= this.#release(isUnfinished);
     return this.releasing;
@@ -125,7 +127,7 @@ export class RecordHold implements HeldRecord, SessionMember {
     this.#parents = [name];
     const need = state.length > Math.max(this.#bytes, maxStateBytes) ? 'new' : 'open';
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need };
-    const answer = await client.repeat(command, { ...patiently(signal), need }).catch((error: unknown) => {
+    const answer = await client.repeat(command, { ...resentUntil(signal), need }).catch((error: unknown) => {
       if (isQuorateError(error, 'STOPPED')) this.#session.end('stopped');
       throw signal.aborted ? signal.reason : error;
     });
@@ -139,14 +141,14 @@ export class RecordHold implements HeldRecord, SessionMember {
   }
 
   async #release(isUnfinished: boolean): Promise<void> {
-    await this.#turns.last;
+    await this.#queue.last;
     this.#abort('released');
     const { id, attempt, isDoubtful } = this;
     const { signal } = this.#done;
     const command = { kind: 'states.release', turn: this.#session.turn, id, attempt, isUnfinished, isDoubtful };
     try {
       if (signal.aborted) return;
-      const answer = await this.#tools.client.repeat(command, patiently(signal));
+      const answer = await this.#tools.client.repeat(command, resentUntil(signal));
       this.#session.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;
@@ -165,12 +167,17 @@ export class RecordHold implements HeldRecord, SessionMember {
   #lossOf(reason: LossReason): QuorateError {
     const { id, token } = this;
     const text = `Agent '${id}' cannot save here any more: ${whyLost[reason] ?? leaseEnded}.`;
-    return new QuorateError('GRANT_LOST', text, { name: id, agent: id, token, reason });
+    return new QuorateError(this.isSupervised ? 'NOT_REGISTERED' : 'GRANT_LOST', text, {
+      name: id,
+      agent: id,
+      token,
+      reason,
+    });
   }
 }
 
 /** Resends until the signal aborts. An attempt has time for a change of the primary. */
-const patiently = (signal: AbortSignal): RetryOptions => ({
+const resentUntil = (signal: AbortSignal): RetryOptions => ({
   signal,
   retryUnsent: true,
   timeoutMs: recordLeaseMs,

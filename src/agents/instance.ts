@@ -1,0 +1,297 @@
+/**
+ * One life of an agent in this process: its state is loaded, its factory runs, it is registered, and later it is
+ * drained, disposed of and unregistered. Its owner, the supervisor or the host of sleeping agents, decides when it
+ * starts and stops. The instance never stops by itself: it tells its owner what has happened.
+ */
+
+import { whenSettled } from '../base/catching.ts';
+import { type Clock, pause } from '../base/runtime/clock.ts';
+import { neverUnhandled } from '../base/runtime/emitter.ts';
+import { untilAborted, within } from '../base/runtime/waiting.ts';
+import { type Thrown, withCauses } from '../base/thrown.ts';
+import type { AgentId, Value } from '../base/value.ts';
+import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
+import type { LostEvent, Registration } from '../protocols/registry/registry.ts';
+import type { Agents } from './agents.ts';
+import type { PlainContext } from './context.ts';
+import type { HostedKind } from './kind-options.ts';
+import type { StateStore } from './states/state-store.ts';
+
+export interface InstanceParts {
+  readonly clock: Clock;
+  readonly registry: Pick<LocalRegistry, 'host'>;
+  readonly messaging: Pick<LocalMessaging, 'hold' | 'rest' | 'progressOf'>;
+  readonly startChild: (parent: AgentId) => Agents['start'];
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export interface InstanceOwner {
+  /** The timestamp of the registration. The earliest one wins. */
+  readonly claim: number;
+  /** The validators must grant the id before anything else happens. */
+  readonly needsGrant: boolean;
+  /** It stays registered after `stop`, until `leave`, so that messages wait for its successor. */
+  readonly staysRegistered: boolean;
+  /** Resolves with copies of the input and the state, once a store is attached. `token` is that of the grant. */
+  open(token: number | undefined, signal: AbortSignal): Promise<readonly [input: Value, state: Value]>;
+  /** Returns the pause before a refused registration is tried again, or undefined to give up. Milliseconds. */
+  retryMs(error: unknown, tries: number): number | undefined;
+  onDone(): void;
+  onFailed(error: unknown): void;
+  /** Another instance may exist. Without an event it has lost its store, and otherwise its registration. */
+  onLost(event?: LostEvent): void;
+}
+
+export interface StopOptions {
+  /** The reason of the agent's signal. */
+  readonly reason: Error;
+  /** What it finishes before its signal aborts: all messages that it has accepted, those that run, or nothing. */
+  readonly drain: 'mailbox' | 'calls' | 'none';
+  /** Asked after draining: whether it leaves work that a successor must take up unasked. Default: no. */
+  readonly isUnfinished?: () => boolean;
+}
+
+/** An instance that lives this long resets the count of consecutive failures. Milliseconds. */
+export const goodRunMs = 60_000;
+/** Returns the pause before the next start, after this many consecutive failures. Milliseconds. */
+export const backoffMs = (failures: number): number => Math.min(30_000, 100 * 2 ** (failures - 1));
+/** Returns a failure as text that fits into a spec or an answer. */
+export const failureText = (failure: Thrown): string =>
+  withCauses(`${failure.name}: ${failure.message}`, failure).slice(0, 1_024).toWellFormed();
+
+export class AgentInstance {
+  readonly id: AgentId;
+  readonly kind: HostedKind;
+  readonly #parts: InstanceParts;
+  readonly #owner: InstanceOwner;
+  readonly #abort = new AbortController();
+  readonly #stopped = Promise.withResolvers<void>();
+  readonly #left = Promise.withResolvers<void>();
+  #store: StateStore | undefined;
+  #handler: AgentHandler | undefined;
+  #registration: Registration | undefined;
+  #starting: Promise<void> | undefined;
+  /** When the factory was called, and when the agent was registered (`clock.now`). */
+  #madeAt: number | undefined;
+  #openedAt: number | undefined;
+  #isStopping = false;
+  #isStoreReleased = false;
+
+  constructor(id: AgentId, kind: HostedKind, parts: InstanceParts, owner: InstanceOwner) {
+    this.id = id;
+    this.kind = kind;
+    this.#parts = parts;
+    this.#owner = owner;
+  }
+
+  get claim(): number {
+    return this.#owner.claim;
+  }
+
+  get hasOpened(): boolean {
+    return this.#registration !== undefined;
+  }
+
+  /** Whether it takes new messages. A process that was paused may have lost its lease before any timer says so. */
+  get isOpen(): boolean {
+    return this.hasOpened && !this.#isStopping && this.#store?.isHeld === true;
+  }
+
+  get isRegistered(): boolean {
+    return this.#registration?.active === true;
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
+  /** How long ago it became callable. Milliseconds. */
+  get ranMs(): number {
+    return this.#openedAt === undefined ? 0 : this.#parts.clock.now() - this.#openedAt;
+  }
+
+  /** The result of `stop`, whoever calls that. */
+  get stopped(): Promise<void> {
+    return this.#stopped.promise;
+  }
+
+  /** Resolves when it is no longer registered here. */
+  get left(): Promise<void> {
+    return this.#left.promise;
+  }
+
+  /** Gives it the store through which it saves. It releases that when it has stopped. */
+  attach(store: StateStore): void {
+    this.#store = store;
+    if (this.#isStoreReleased) void store.release();
+    else if (store.signal?.aborted === true) this.#owner.onLost();
+    else store.signal?.addEventListener('abort', () => this.#owner.onLost(), { once: true });
+  }
+
+  /** Resolves when the agent is registered. Rejects with the error of the factory or the registry, or if it is stopped. */
+  start(): Promise<void> {
+    this.#starting = this.#start();
+    return this.#starting;
+  }
+
+  async #start(): Promise<void> {
+    const registration = await this.#register();
+    this.#registration = registration;
+    this.#openedAt = this.#parts.clock.now();
+    registration.onLost((event) => {
+      this.#left.resolve();
+      this.#owner.onLost(event);
+    });
+    if (this.#isStopping) void this.#holdMessages();
+  }
+
+  async #register(): Promise<Registration> {
+    const { clock, registry } = this.#parts;
+    const { claim, needsGrant } = this.#owner;
+    const { metadata, startTimeoutMs } = this.kind.terms;
+    const { signal } = this.#abort;
+    let made: Promise<AgentHandler> | undefined;
+    const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
+    for (let tries = 0; ; tries++) {
+      try {
+        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make });
+      } catch (error) {
+        // The factory runs once: it may have failed, or its agent may have the token of a grant that has ended now.
+        const isFinal = signal.aborted || (made !== undefined && (needsGrant || this.#handler === undefined));
+        const retryMs = isFinal ? undefined : this.#owner.retryMs(error, tries);
+        if (retryMs === undefined) throw error;
+        await pause(clock, retryMs, signal);
+      }
+      if (this.#madeAt !== undefined && clock.now() - this.#madeAt >= startTimeoutMs)
+        throw new Error(`It took longer than startTimeoutMs (${startTimeoutMs} ms) to start.`);
+    }
+  }
+
+  async #make(token: number | undefined): Promise<AgentHandler> {
+    const { clock } = this.#parts;
+    const { factory, terms } = this.kind;
+    const { signal } = this.#abort;
+    // Only now, because the state can change while this instance waits for its grant.
+    const [input, state] = await this.#owner.open(token, signal);
+    // An agent would wait in vain for the abort of a signal that has aborted already.
+    signal.throwIfAborted();
+    this.#madeAt = clock.now();
+    const late = clock.after(terms.startTimeoutMs, () =>
+      this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${terms.startTimeoutMs} ms).`)),
+    );
+    const make = async (): Promise<AgentHandler> => {
+      const handler = await factory(this.#context(input, state));
+      // Nobody waits for this one any more.
+      if (signal.aborted) await this.#dispose(handler);
+      else this.#handler = handler;
+      return handler;
+    };
+    try {
+      return await untilAborted(make(), signal);
+    } finally {
+      late.cancel();
+    }
+  }
+
+  #context(input: Value, state: Value): PlainContext {
+    const { id } = this;
+    const { startChild, onError } = this.#parts;
+    const store = this.#store as StateStore;
+    return {
+      id,
+      kind: this.kind.terms.name,
+      input,
+      state,
+      token: store.token,
+      signal: this.#abort.signal,
+      save: neverUnhandled((value) => store.save(value)),
+      done: () => this.#owner.onDone(),
+      fail: (error) => this.#owner.onFailed(error ?? new Error('It gave no reason.')),
+      keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${id}`)),
+      startChild: startChild(id),
+    };
+  }
+
+  /**
+   * Resolves when the agent is disposed of, or has had `stopTimeoutMs` for that, and its saves have settled. Unless it
+   * `staysRegistered`, another node can then take it. Never rejects. A later call can only cut the draining short.
+   */
+  stop(options: StopOptions): Promise<void> {
+    if (!this.#isStopping) {
+      this.#isStopping = true;
+      this.#stopped.resolve(this.#stop(options));
+    } else if (options.drain === 'none') void this.#holdMessages();
+    return this.stopped;
+  }
+
+  async #stop({ reason, drain, isUnfinished }: StopOptions): Promise<void> {
+    const { clock, messaging } = this.#parts;
+    const { stopTimeoutMs } = this.kind.terms;
+    if (drain === 'mailbox' && this.isRegistered && messaging.progressOf(this.id).isBusy) await this.#finishMailbox();
+    const lastAt = clock.now() + stopTimeoutMs;
+    const calls = this.#holdMessages();
+    if (drain === 'calls' && calls !== undefined) await within(clock, stopTimeoutMs, calls);
+    const release = { isUnfinished: isUnfinished?.() === true };
+    this.#abort.abort(reason);
+    // Even when running calls have used up the time: the agent must close what it has opened.
+    if (isDisposable(this.#handler))
+      await within(clock, Math.max(0, lastAt - clock.now()), this.#dispose(this.#handler));
+    if (!this.#owner.staysRegistered) {
+      await whenSettled(this.#starting);
+      await this.unregister().catch((error: unknown) => this.#report(error));
+    }
+    // A save counts even if the agent has not awaited it.
+    await this.#store?.saving;
+    this.#isStoreReleased = true;
+    const released = this.#store?.release(release);
+    // Otherwise its successor waits for the release, which takes a quorum.
+    if (!this.#owner.staysRegistered) await released;
+  }
+
+  /** Lets the agent handle what is in its mailbox, for as long as it makes progress. */
+  async #finishMailbox(): Promise<void> {
+    const { clock, messaging } = this.#parts;
+    const { stopTimeoutMs, startTimeoutMs } = this.kind.terms;
+    const rested = messaging.rest(this.id);
+    const lastAt = clock.now() + startTimeoutMs;
+    for (let before = -1; clock.now() < lastAt; await within(clock, stopTimeoutMs, rested)) {
+      const { ended, isBusy } = messaging.progressOf(this.id);
+      if (!isBusy || ended === before || this.#store?.isHeld !== true) return;
+      before = ended;
+    }
+  }
+
+  /** Makes further messages wait until the agent is unregistered. Resolves when none of its handlers is running. */
+  #holdMessages(): Promise<void> | undefined {
+    return this.isRegistered ? this.#parts.messaging.hold(this.id) : undefined;
+  }
+
+  async #dispose(handler: AgentHandler): Promise<void> {
+    try {
+      if (isDisposable(handler)) await handler[Symbol.asyncDispose]();
+    } catch (error) {
+      this.#report(error);
+    }
+  }
+
+  /** Unregisters the agent once a `stop` that is under way has ended. */
+  async leave(): Promise<void> {
+    if (this.#isStopping) await this.stopped;
+    await this.unregister();
+  }
+
+  /** Messages that wait follow the agent to its next node, or are rejected. */
+  async unregister(): Promise<void> {
+    if (this.isRegistered) await this.#registration?.unregister();
+    this.#left.resolve();
+  }
+
+  #report(error: unknown): void {
+    this.#parts.onError(error, `the end of agent ${this.id}`);
+  }
+}
+
+const isDisposable = (handler: unknown): handler is AgentHandler & AsyncDisposable =>
+  (handler as Partial<AsyncDisposable> | undefined)?.[Symbol.asyncDispose] !== undefined;
