@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { hash, randomInt } from 'node:crypto';
 import { mock } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fencedAfter } from '../../src/agents/states/lineage.ts';
+import { fencedAfter } from '../../src/agents/states/version-vector.ts';
 import { encodeLarge } from '../../src/base/encoding/codec.ts';
 import { msToStamp } from '../../src/base/runtime/hlc.ts';
 import type { Mesh } from '../../src/index.ts';

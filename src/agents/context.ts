@@ -8,7 +8,7 @@ import type { AgentContext, RunContext } from './agents.ts';
 export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake'>;
 
 /** Something that belongs to an agent, and is deleted with it. */
-export interface Belongings {
+export interface OwnedResources {
   /** True if they can wake the agent. They are then also deleted before it stops. */
   readonly canWake?: boolean;
   /** Returns whether the agent had any. It runs after the agent has stopped. */
@@ -20,5 +20,5 @@ export interface Belongings {
 export interface AgentFeatures {
   /** Runs at every start and every wake, so it must be cheap. */
   readonly membersOf: (context: PlainContext) => Omit<AgentContext<Value, Value>, keyof PlainContext>;
-  readonly belongings: readonly Belongings[];
+  readonly resources: readonly OwnedResources[];
 }

@@ -150,7 +150,7 @@ export class AgentInstance {
   async #register(): Promise<Registration> {
     const { clock, registry } = this.#parts;
     const { claim, needsGrant } = this.#owner;
-    const { metadata, startTimeoutMs } = this.kind.terms;
+    const { metadata, startTimeoutMs } = this.kind.config;
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
@@ -171,15 +171,15 @@ export class AgentInstance {
 
   async #make(token: number | undefined): Promise<AgentHandler> {
     const { clock } = this.#parts;
-    const { factory, terms } = this.kind;
+    const { factory, config } = this.kind;
     const { signal } = this.#abort;
     // Only now, because the state can change while this instance waits for its grant.
     const [input, state] = await this.#owner.open(token, signal);
     // An agent would wait in vain for the abort of a signal that has aborted already.
     signal.throwIfAborted();
     this.#madeAt = clock.now();
-    const late = clock.after(terms.startTimeoutMs, () =>
-      this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${terms.startTimeoutMs} ms).`)),
+    const late = clock.after(config.startTimeoutMs, () =>
+      this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${config.startTimeoutMs} ms).`)),
     );
     const make = async (): Promise<AgentHandler> => {
       const handler = await factory(this.#context(input, state));
@@ -201,7 +201,7 @@ export class AgentInstance {
     const store = this.#store as StateStore;
     return {
       id,
-      kind: this.kind.terms.name,
+      kind: this.kind.config.name,
       input,
       state,
       token: store.token,
@@ -228,7 +228,7 @@ export class AgentInstance {
 
   async #stop({ reason, drain, isUnfinished }: StopOptions): Promise<void> {
     const { clock, messaging } = this.#parts;
-    const { stopTimeoutMs } = this.kind.terms;
+    const { stopTimeoutMs } = this.kind.config;
     if (drain === 'mailbox' && this.isRegistered && messaging.progressOf(this.id).isBusy) await this.#finishMailbox();
     const lastAt = clock.now() + stopTimeoutMs;
     const calls = this.#holdMessages();
@@ -253,7 +253,7 @@ export class AgentInstance {
   /** Lets the agent handle what is in its mailbox, for as long as it makes progress. */
   async #finishMailbox(): Promise<void> {
     const { clock, messaging } = this.#parts;
-    const { stopTimeoutMs, startTimeoutMs } = this.kind.terms;
+    const { stopTimeoutMs, startTimeoutMs } = this.kind.config;
     const rested = messaging.rest(this.id);
     const lastAt = clock.now() + startTimeoutMs;
     for (let before = -1; clock.now() < lastAt; await within(clock, stopTimeoutMs, rested)) {

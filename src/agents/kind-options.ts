@@ -59,34 +59,34 @@ const ofRegistry = fieldNames.filter((name) => !['kind', 'zone', 'health'].inclu
 const metadata = Object.fromEntries(ofRegistry.map((name) => [name, v.optional(v.unknown())]));
 const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 
-export type KindTerms = ReturnType<typeof kindTerms>;
+export type KindConfig = ReturnType<typeof kindConfig>;
 
 export interface HostedKind {
-  readonly terms: KindTerms;
+  readonly config: KindConfig;
   readonly factory: (context: PlainContext) => AgentHandler | Promise<AgentHandler>;
 }
 
 /** Throws `INVALID_ARGUMENT` with `data.fields`. */
-export function kindTerms(name: string, options: object) {
-  const { requires, placement, ...terms } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
-  const { timeoutMs } = metadataOf(terms) as { readonly timeoutMs?: number };
-  const sleeps = terms.idleMs !== undefined;
+export function kindConfig(name: string, options: object) {
+  const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
+  const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
+  const sleeps = config.idleMs !== undefined;
   return {
-    ...terms,
-    restart: terms.restart ?? 'permanent',
+    ...config,
+    restart: config.restart ?? 'permanent',
     // These matter while the supervisor runs its agents.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
     /** What other nodes must know to wake its agents. */
     sleep: sleeps ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }) } : {},
     /** The registry metadata of each agent. */
-    metadata: { capabilities: [], ...metadataOf(terms), kind: name },
+    metadata: { capabilities: [], ...metadataOf(config), kind: name },
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
   };
 }
 
-const metadataOf = (terms: object): Record<string, unknown> =>
+const metadataOf = (config: object): Record<string, unknown> =>
   Object.fromEntries(
-    Object.entries(terms).filter(([field, value]) => ofRegistry.includes(field as never) && value !== undefined),
+    Object.entries(config).filter(([field, value]) => ofRegistry.includes(field as never) && value !== undefined),
   );
 
 function problemsOf(given: Readonly<Record<string, unknown>>) {

@@ -43,8 +43,8 @@ import {
   startArguments,
   stopArguments,
 } from './arguments.ts';
-import type { AgentFeatures, Belongings, PlainContext } from './context.ts';
-import { type HostedKind, kindTerms } from './kind-options.ts';
+import type { AgentFeatures, OwnedResources, PlainContext } from './context.ts';
+import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
@@ -53,10 +53,15 @@ import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
-import { type Placed, Placer } from './supervision/placer.ts';
-import { type MoveOptions, type Patience, SupervisedAgents, type Wanted } from './supervision/supervised-agents.ts';
+import { type PlacementRequest, Placer } from './supervision/placer.ts';
+import { SpecStore } from './supervision/spec-store.ts';
+import {
+  type MoveOptions,
+  type StartRequest,
+  SupervisedAgents,
+  type WaitOptions,
+} from './supervision/supervised-agents.ts';
 import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
-import { WrittenSpecs } from './supervision/written-specs.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
@@ -76,8 +81,8 @@ export interface MeshAgentsParts
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
 
 /** Errors of a single move that do not fail a rebalancing. */
-const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
-const canWake = (owned: Belongings): boolean => owned.canWake === true;
+const harmlessMoveErrors: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
+const canWake = (owned: OwnedResources): boolean => owned.canWake === true;
 const batchSize = 256;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
@@ -94,7 +99,7 @@ export class MeshAgents implements Agents {
 
   constructor(parts: MeshAgentsParts) {
     this.#parts = parts;
-    const specs = new WrittenSpecs(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
+    const specs = new SpecStore(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
     // Peers may ask for what this disk holds.
     parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
     const archive = new Archive(parts);
@@ -137,7 +142,7 @@ export class MeshAgents implements Agents {
       keeps: (id) => supervised.keeps(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
-      whenBack: (id, patience) => supervised.whenBack(id, patience),
+      whenBack: (id, wait) => supervised.whenBack(id, wait),
       wake: (id) => supervised.wake(id),
     };
   }
@@ -147,7 +152,7 @@ export class MeshAgents implements Agents {
     factory: AgentFactory<Api, State, Input>,
     options: AgentKindOptions<State> = {},
   ): AgentKind<Api> {
-    const terms = kindTerms(kind, options);
+    const config = kindConfig(kind, options);
     if (typeof factory !== 'function') {
       throw new QuorateError('INVALID_ARGUMENT', `The factory of '${kind}' must be a function that returns an agent.`, {
         fields: { factory: 'must be a function' },
@@ -156,8 +161,8 @@ export class MeshAgents implements Agents {
     const { features } = this.#parts;
     const make = (plain: PlainContext) =>
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
-    const sleeping = terms.idleMs === undefined ? undefined : this.#sleep.kindOf(terms, terms.idleMs, make);
-    const hosted: HostedKind = sleeping ?? { terms, factory: make };
+    const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
+    const hosted: HostedKind = sleeping ?? { config, factory: make };
     this.#supervisor.define(hosted);
     if (sleeping !== undefined) this.#sleep.define(sleeping);
     return {
@@ -171,9 +176,9 @@ export class MeshAgents implements Agents {
   }
 
   #rulesOf(id: AgentId): KindRules | undefined {
-    const terms = this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.terms;
-    if (terms === undefined) return undefined;
-    const { concurrency, mailboxSize, idleMs } = terms;
+    const config = this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.config;
+    if (config === undefined) return undefined;
+    const { concurrency, mailboxSize, idleMs } = config;
     return { concurrency, mailboxSize, admits: idleMs === undefined ? undefined : this.#sleep.admits };
   }
 
@@ -181,7 +186,7 @@ export class MeshAgents implements Agents {
     return this.#start<Api>(kind, options, {});
   }
 
-  async #start<Api>(kind: string, options: StartOptions = {}, wanted: Wanted): Promise<StartedAgent<Api>> {
+  async #start<Api>(kind: string, options: StartOptions = {}, wanted: StartRequest): Promise<StartedAgent<Api>> {
     checkCall('start', startArguments, options, { kind });
     // A child lives as long as its parent.
     const sleeps = this.#sleep.kinds.has(kind) && wanted.parent === undefined;
@@ -195,20 +200,20 @@ export class MeshAgents implements Agents {
     return withId(this.#parts.messaging.ref<Api>(id), id);
   }
 
-  async stop(id: AgentId, options: Patience = {}): Promise<boolean> {
+  async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
     return this.#sleep.has(id) ? this.#sleep.stop(id, options) : this.#supervised.stop(id, options);
   }
 
-  async delete(id: AgentId, options: Patience = {}): Promise<boolean> {
+  async delete(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('delete', stopArguments, options, { id });
     checkStart(id, undefined);
-    const { belongings } = this.#parts.features;
-    const had = await Promise.all(belongings.filter(canWake).map((owned) => owned.delete(id, options)));
+    const { resources } = this.#parts.features;
+    const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
     const wasRunning = await this.stop(id, options);
     await this.#supervised.untilEnded(id, options);
     // First, or an alarm could wake the agent anew.
-    had.push(...(await Promise.all(belongings.map((owned) => owned.delete(id, options)))));
+    had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
     const { specs, replicator } = this.#supervisor;
     const sleeps = this.#sleep.kinds.mayWake(id);
     if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
@@ -236,16 +241,16 @@ export class MeshAgents implements Agents {
     const { prefix: keys, signal } = checkCall('deleteAll', rangeArguments, options, { kind });
     const { records, registry, features } = this.#parts;
     const prefix = `${kind}/${keys}`;
-    const patience = signal === undefined ? {} : { signal };
+    const wait = signal === undefined ? {} : { signal };
     const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
       agent.kind === kind && agent.id.startsWith(prefix);
     const stopAwake = () =>
-      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) => this.#sleep.stopIfRegistered(id, patience));
-    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, patience);
-    await Promise.all(features.belongings.filter(canWake).map((owned) => owned.deleteAll(prefix, patience)));
+      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) => this.#sleep.stopIfRegistered(id, wait));
+    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, wait);
+    await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
     await stopAwake();
-    await Promise.all(features.belongings.map((owned) => owned.deleteAll(prefix, patience)));
+    await Promise.all(features.resources.map((owned) => owned.deleteAll(prefix, wait)));
     count += await records.deleteAll(kind, { prefix, signal });
     await stopAwake();
     // Those that have never had a record.
@@ -305,7 +310,7 @@ export class MeshAgents implements Agents {
         count,
       });
     }
-    const wanted: Placed[] = [];
+    const wanted: PlacementRequest[] = [];
     for (let number = 1; wanted.length < count; number++) {
       const id = `${kind}-${number}`;
       if (!this.#supervised.keeps(id)) wanted.push({ id, kind });
@@ -322,8 +327,8 @@ export class MeshAgents implements Agents {
         move.status === 'rejected' ? [move.reason] : [],
       );
       // An agent may have ended or moved in the meantime. The other moves still stand.
-      const grave = failed.find((error) => !isQuorateError(error) || !passing.has(error.code));
-      if (grave !== undefined) throw grave;
+      const fatal = failed.find((error) => !isQuorateError(error) || !harmlessMoveErrors.has(error.code));
+      if (fatal !== undefined) throw fatal;
     }
     return proposed;
   }

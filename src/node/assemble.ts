@@ -246,7 +246,7 @@ export async function assemble<Custom>(
     lookAtStorage: coordination.lookAtStorage,
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
-    agentsHeld: () => platform.resumption?.complaint,
+    agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new MeshSchedules(coordination.tools),
     streams,

@@ -8,7 +8,7 @@ import { orderingOptions } from '../../protocols/coordination/client/arguments.t
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { RunContext } from '../agents.ts';
-import type { Belongings } from '../context.ts';
+import type { OwnedResources } from '../context.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../schedules/alarm-names.ts';
 import { accepted, maxAlarmDelayMs } from '../schedules/commands.ts';
 import { leastAt, storedForm } from '../schedules/definition.ts';
@@ -51,7 +51,7 @@ export class MeshAlarms {
     };
   }
 
-  readonly belongings: Belongings = {
+  readonly resources: OwnedResources = {
     canWake: true,
     delete: (id, options) => this.#deleteAll(alarmsOf(id), options),
     deleteAll: async (prefix, options) => void (await this.#deleteAll(alarmsUnder(prefix), options)),

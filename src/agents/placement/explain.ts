@@ -1,5 +1,5 @@
 /** Formats placement decisions as text. */
-import type { Place } from './place.ts';
+import type { Candidate } from './candidate.ts';
 import type { Crowding, PlacementStrategy, Refusal, SupervisedAgent } from './placement.ts';
 
 const merits: Readonly<Record<Extract<PlacementStrategy, string>, string>> = {
@@ -11,7 +11,7 @@ const merits: Readonly<Record<Extract<PlacementStrategy, string>, string>> = {
 };
 
 /** `ada goes to node-4: near bob, least loaded (3 nodes fit).` Call it before `place` changes. */
-export function choiceInWords(agent: SupervisedAgent, place: Place, fitting: number): string {
+export function choiceInWords(agent: SupervisedAgent, place: Candidate, fitting: number): string {
   const { id, near, spread, strategy = 'leastLoaded' } = agent;
   if (fitting === 1) return `${id} goes to ${place.node.name}, the only node that fits.`;
   const beside = near?.find((name) => place.runs(name));

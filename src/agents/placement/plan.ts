@@ -6,8 +6,8 @@
  */
 import { printable } from '../../base/reporting/printable.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { type Candidate, candidatesOf } from './candidate.ts';
 import { choiceInWords, refusalInWords } from './explain.ts';
-import { type Place, placesOf } from './place.ts';
 import type { Placement, PlacementView, Refusal, SupervisedAgent } from './placement.ts';
 import { byId } from './residents.ts';
 import { choose } from './strategies.ts';
@@ -23,28 +23,29 @@ import { choose } from './strategies.ts';
  *                 // node-3 was refused: it has 200 MB free, and researcher needs 500 MB.
  */
 export function plan(view: PlacementView, requests: readonly SupervisedAgent[]): Placement[] {
-  const places = inTurn(placesOf(view, new Set(requests.map(({ id }) => id))), requests);
+  const candidates = inTurn(candidatesOf(view, new Set(requests.map(({ id }) => id))), requests);
   const placements = new Map<SupervisedAgent, Placement>();
-  for (const request of inOrder(requests, places)) placements.set(request, placeOne(request, places));
+  for (const request of inOrder(requests, candidates)) placements.set(request, placeOne(request, candidates));
   return requests.map((request) => placements.get(request) as Placement);
 }
 
-/** Chooses a node for the agent, and records the choice in `places`. */
-export function placeOne(agent: SupervisedAgent, places: readonly Place[]): Placement {
-  const fitting: Place[] = [];
-  const refusals = new Map<Place, Refusal>();
-  for (const place of places) {
-    const refusal = place.refusalOf(agent);
-    if (refusal === undefined) fitting.push(place);
-    else refusals.set(place, refusal);
+/** Chooses a node for the agent, and records the choice in `candidates`. */
+export function placeOne(agent: SupervisedAgent, candidates: readonly Candidate[]): Placement {
+  const fitting: Candidate[] = [];
+  const refusals = new Map<Candidate, Refusal>();
+  for (const candidate of candidates) {
+    const refusal = candidate.refusalOf(agent);
+    if (refusal === undefined) fitting.push(candidate);
+    else refusals.set(candidate, refusal);
   }
-  const place = choose(agent, fitting, places);
-  const choice = place === undefined ? noneInWords(agent, places) : choiceInWords(agent, place, fitting.length);
-  place?.add(agent);
-  if (place?.node.id !== agent.node) place?.take(agent);
+  const candidate = choose(agent, fitting, candidates);
+  const choice =
+    candidate === undefined ? noneInWords(agent, candidates) : choiceInWords(agent, candidate, fitting.length);
+  candidate?.add(agent);
+  if (candidate?.node.id !== agent.node) candidate?.take(agent);
   return {
     agent: agent.id,
-    node: place?.node.id,
+    node: candidate?.node.id,
     fitting: fitting.length,
     refusals: [...refusals.values()],
     // Lazy, because the text of most plans is never read.
@@ -59,24 +60,24 @@ export function placeOne(agent: SupervisedAgent, places: readonly Place[]): Plac
   };
 }
 
-const noneInWords = ({ id, kind }: SupervisedAgent, places: readonly Place[]): string =>
-  places.length > 0 ? `${id} fits on no node.` : `${id} fits on no node: no live node hosts the kind '${kind}'.`;
+const noneInWords = ({ id, kind }: SupervisedAgent, candidates: readonly Candidate[]): string =>
+  candidates.length > 0 ? `${id} fits on no node.` : `${id} fits on no node: no live node hosts the kind '${kind}'.`;
 
-/** Rotates the places by the requested ids. Ties go to the first place, and concurrent plans should not all pick it. */
-function inTurn(places: readonly Place[], requests: readonly SupervisedAgent[]): readonly Place[] {
+/** Rotates the candidates by the requested ids. Ties go to the first candidate, and concurrent plans should not all pick it. */
+function inTurn(candidates: readonly Candidate[], requests: readonly SupervisedAgent[]): readonly Candidate[] {
   const [first = ''] = requests.map(({ id }) => id).sort();
   const owner = ownerOf(
     first,
-    places.map(({ node }) => node.id),
+    candidates.map(({ node }) => node.id),
   );
-  const start = places.findIndex(({ node }) => node.id === owner);
-  return [...places.slice(start), ...places.slice(0, start)];
+  const start = candidates.findIndex(({ node }) => node.id === owner);
+  return [...candidates.slice(start), ...candidates.slice(0, start)];
 }
 
 /** Orders the requests: large agents first, while there is room, and agents with `near` last. */
-function inOrder(requests: readonly SupervisedAgent[], places: readonly Place[]): SupervisedAgent[] {
+function inOrder(requests: readonly SupervisedAgent[], candidates: readonly Candidate[]): SupervisedAgent[] {
   const mostFree = new Map<string, number>();
-  for (const { free } of places) {
+  for (const { free } of candidates) {
     for (const [name, amount] of free) mostFree.set(name, Math.max(amount, mostFree.get(name) ?? 0));
   }
   const sizeOf = ({ requires = {} }: SupervisedAgent): number =>

@@ -5,8 +5,8 @@
  * So each move evens out the load, and repeated calls converge. When a node leaves, only its own agents move.
  */
 import { printable } from '../../base/reporting/printable.ts';
+import { type Candidate, candidatesOf } from './candidate.ts';
 import { crowdingInWords, refusalInWords } from './explain.ts';
-import { type Place, placesOf } from './place.ts';
 import type { Crowding, Move, Placement, PlacementView, Rebalancing, SupervisedAgent } from './placement.ts';
 import { placeOne } from './plan.ts';
 import { byId } from './residents.ts';
@@ -25,11 +25,11 @@ export function rebalance(
   view: Omit<PlacementView, 'groups'>,
   { share = 0.1 }: { readonly share?: number } = {},
 ): Rebalancing {
-  const places = placesOf(view);
+  const candidates = candidatesOf(view);
   const most = Math.ceil(share * view.agents.length);
   const moves: Move[] = [];
   const stuck: Placement[] = [];
-  const settled = places
+  const settled = candidates
     .flatMap((from) => [...from.agents.values()].map((agent) => ({ agent, from, crowd: from.agents.size })))
     .filter(({ agent }) => agent.starting !== true)
     .sort((a, b) => b.crowd - a.crowd || byId(a.agent, b.agent));
@@ -37,8 +37,8 @@ export function rebalance(
     if (moves.length >= most) break;
     from.remove(agent);
     const reason = from.refusalOf(agent);
-    const placement = reason && placeOne(agent, places);
-    const to = placement && places.find(({ node }) => node.id === placement.node);
+    const placement = reason && placeOne(agent, candidates);
+    const to = placement && candidates.find(({ node }) => node.id === placement.node);
     if (reason !== undefined && to !== undefined) {
       from.release(agent);
       moves.push(moveOf(agent, from, to, { reason, gain: 1, words: refusalInWords(reason, agent.kind) }));
@@ -50,20 +50,20 @@ export function rebalance(
   }
   for (const { agent, from } of settled) {
     if (moves.length >= most) break;
-    const move = from.agents.has(agent.id) ? relieve(agent, from, places) : undefined;
+    const move = from.agents.has(agent.id) ? relieve(agent, from, candidates) : undefined;
     if (move !== undefined) moves.push(move);
   }
   return { moves, stuck };
 }
 
 /** Moves an agent out of a crowded zone or node. */
-function relieve(agent: SupervisedAgent, from: Place, places: readonly Place[]): Move | undefined {
+function relieve(agent: SupervisedAgent, from: Candidate, candidates: readonly Candidate[]): Move | undefined {
   // Agents that want to be near each other stay together.
   if (agent.near !== undefined || isSought(agent, from)) return undefined;
-  const fitting = places.filter(
-    (place) => place === from || (place.node.recent !== true && place.refusalOf(agent) === undefined),
+  const fitting = candidates.filter(
+    (candidate) => candidate === from || (candidate.node.recent !== true && candidate.refusalOf(agent) === undefined),
   );
-  for (const { place, kind, countOf } of measuresOf(agent, places)) {
+  for (const { place, kind, countOf } of measuresOf(agent, candidates)) {
     // Evening out the nodes leaves the zones as they are.
     const isWithinZone = place === 'node' && agent.spread === 'zone';
     const among = isWithinZone ? fitting.filter(({ node }) => node.zone === from.node.zone) : fitting;
@@ -76,7 +76,7 @@ function relieve(agent: SupervisedAgent, from: Place, places: readonly Place[]):
     const emptier = among.filter(
       (one) => countOf(one) * counts.size < total && (kind !== undefined || loadOf(one) < loadOf(from)),
     );
-    const to = choose(agent, emptier, places);
+    const to = choose(agent, emptier, candidates);
     if (to === undefined) continue;
     const gain = (agents - countOf(to) - 1) / agents;
     const reason: Crowding = { code: 'crowded', place, kind, agents, equalPart };
@@ -92,30 +92,30 @@ interface Measure {
   readonly place: 'zone' | 'node';
   /** Undefined: all agents count. */
   readonly kind: string | undefined;
-  readonly countOf: (place: Place) => number;
+  readonly countOf: (candidate: Candidate) => number;
 }
 
 /** Returns the counts that the agent's rules keep even. The strategies `pack` and `nearest` tolerate crowding. */
-function measuresOf(agent: SupervisedAgent, places: readonly Place[]): Measure[] {
+function measuresOf(agent: SupervisedAgent, candidates: readonly Candidate[]): Measure[] {
   const { kind, spread, strategy = 'leastLoaded' } = agent;
   const measures: Measure[] = [];
-  if (spread === 'zone') measures.push({ place: 'zone', kind, countOf: ofKindInZone(kind, places) });
+  if (spread === 'zone') measures.push({ place: 'zone', kind, countOf: ofKindInZone(kind, candidates) });
   if (strategy === 'spread' || strategy === 'keyed') {
-    measures.push({ place: 'node', kind, countOf: (place) => place.ofKind(kind) });
+    measures.push({ place: 'node', kind, countOf: (candidate) => candidate.ofKind(kind) });
   } else if (strategy === 'leastLoaded') {
     measures.push({ place: 'node', kind: undefined, countOf: ({ agents }) => agents.size });
   }
   return measures;
 }
 
-function isSought({ id, kind }: SupervisedAgent, { agents }: Place): boolean {
+function isSought({ id, kind }: SupervisedAgent, { agents }: Candidate): boolean {
   return agents.values().some(({ near }) => near?.some((name) => name === id || name === kind) === true);
 }
 
 function moveOf(
   { id }: SupervisedAgent,
-  from: Place,
-  to: Place,
+  from: Candidate,
+  to: Candidate,
   { reason, gain, words }: Pick<Move, 'reason' | 'gain'> & { readonly words: string },
 ): Move {
   const text = printable(`${id} moves from ${from.node.name} to ${to.node.name}: ${words}.`);

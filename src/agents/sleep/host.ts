@@ -24,10 +24,10 @@ import type { HostedKind } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import type { FencedStore } from '../states/fenced-store.ts';
 import type { Records } from '../states/records.ts';
-import { type Census, isCrowded } from './census.ts';
 import type { IdleWatch } from './idle.ts';
 import { kindOfId } from './kinds.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
+import { isCrowded, type WakePlacer } from './wake-placer.ts';
 
 export interface SleepingKind extends HostedKind {
   readonly idle: IdleWatch;
@@ -37,7 +37,7 @@ export interface HostParts extends InstanceParts, Pick<CoordinationTools, 'suspe
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage'>;
   readonly records: Records;
-  readonly census: Census;
+  readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
   /** Returns why the agent may not wake on this node now. */
@@ -62,7 +62,7 @@ const drains = { idle: 'mailbox', leaving: 'mailbox', failed: 'calls', lost: 'no
 const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
 
-interface Waking {
+interface Activation {
   /** Undefined until its record is taken. */
   instance: AgentInstance | undefined;
   /** The first reason for its end. */
@@ -81,8 +81,8 @@ const searchMs = 20;
 /** The pause before a registration is tried again. Milliseconds. */
 const againMs = 50;
 /** A message waits this long for an agent that has failed, and is otherwise refused at once. Milliseconds. */
-const patienceMs = 1_000;
-const maxResting = 1_000;
+const maxWaitMs = 1_000;
+const maxBackoffs = 1_000;
 const maxFailureBytes = 8_192;
 
 const refused = (why: string): WakeAnswer => ({ is: 'refused', why });
@@ -91,9 +91,9 @@ export class Host {
   readonly #parts: HostParts;
   /** Agents start and end in this asynchronous context, and not in that of the message that woke them. */
   readonly #context = new OwnContext();
-  readonly #wakings = new Map<AgentId, Waking>();
-  readonly #resting = new Map<AgentId, { readonly failures: number; readonly until: number; readonly last: Failed }>();
-  /** The wakings that are not registered yet. */
+  readonly #activations = new Map<AgentId, Activation>();
+  readonly #backoffs = new Map<AgentId, { readonly failures: number; readonly until: number; readonly last: Failed }>();
+  /** The activations that are not registered yet. */
   #starting = 0;
   #searchedAt = Number.NEGATIVE_INFINITY;
 
@@ -102,49 +102,49 @@ export class Host {
   }
 
   ids(): AgentId[] {
-    return [...this.#wakings.keys()];
+    return [...this.#activations.keys()];
   }
 
   instanceOf(id: AgentId): AgentInstance | undefined {
-    return this.#wakings.get(id)?.instance;
+    return this.#activations.get(id)?.instance;
   }
 
   async wake(request: WakeRequest): Promise<WakeAnswer> {
     const { id } = request;
     for (let hasBegun = false; ; ) {
-      let waking = this.#wakings.get(id);
-      if (waking === undefined) {
+      let activation = this.#activations.get(id);
+      if (activation === undefined) {
         if (hasBegun) return refused('it ended as soon as it had woken');
         const begun = this.#context.run(this.#begin, this, request);
         if ('is' in begun) return begun;
-        [waking, hasBegun] = [begun, true];
+        [activation, hasBegun] = [begun, true];
       }
-      const answer = await waking.started;
-      if (answer === undefined && waking.instance?.isOpen === true) {
+      const answer = await activation.started;
+      if (answer === undefined && activation.instance?.isOpen === true) {
         this.#activityOf(id)?.expect();
-        return { is: 'awake', claim: waking.instance.claim };
+        return { is: 'awake', claim: activation.instance.claim };
       }
-      const last = (await waking.gone) ?? answer;
+      const last = (await activation.gone) ?? answer;
       if (last !== undefined && (hasBegun || last.is !== 'absent')) return last;
     }
   }
 
   /** Resolves when the agent no longer runs here, with false if it did not. */
   async end(id: AgentId, ending: Ending): Promise<boolean> {
-    const waking = this.#wakings.get(id);
-    if (waking === undefined) return false;
-    if (waking.instance === undefined) await waking.started;
-    this.#stop(waking, ending);
-    await waking.gone;
-    return waking.instance !== undefined;
+    const activation = this.#activations.get(id);
+    if (activation === undefined) return false;
+    if (activation.instance === undefined) await activation.started;
+    this.#stop(activation, ending);
+    await activation.gone;
+    return activation.instance !== undefined;
   }
 
   /** From now on, new messages go back to their senders. */
-  #stop(waking: Waking, ending: Ending): void {
-    const { instance } = waking;
+  #stop(activation: Activation, ending: Ending): void {
+    const { instance } = activation;
     if (instance === undefined) return;
     const { why } = ending;
-    waking.ending ??= ending;
+    activation.ending ??= ending;
     void this.#context.run(instance.stop, instance, {
       reason: why === 'idle' ? fallsAsleep : endsHere,
       drain: drains[why],
@@ -157,57 +157,57 @@ export class Host {
     return this.#parts.hosted.get(kindOfId(id))?.idle.get(id);
   }
 
-  #begin(request: WakeRequest): Waking | WakeAnswer {
+  #begin(request: WakeRequest): Activation | WakeAnswer {
     const { id } = request;
     const kind = this.#parts.hosted.get(kindOfId(id));
     if (kind === undefined) return refused('it no longer hosts the kind');
-    const rest = this.#resting.get(id);
-    const restMs = (rest?.until ?? 0) - this.#parts.clock.now();
-    if (rest !== undefined && restMs > patienceMs) return rest.last;
-    const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.terms.name);
+    const backoff = this.#backoffs.get(id);
+    const waitMs = (backoff?.until ?? 0) - this.#parts.clock.now();
+    if (backoff !== undefined && waitMs > maxWaitMs) return backoff.last;
+    const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name);
     if (why !== undefined) return refused(why);
-    const waking = { instance: undefined, ending: undefined } as Waking;
-    waking.started = this.#start(waking, kind, request, rest === undefined ? 0 : restMs);
-    waking.gone = waking.started.then(async () => {
-      await waking.instance?.stopped;
-      const { ending } = waking;
-      this.#wakings.delete(id);
+    const activation = { instance: undefined, ending: undefined } as Activation;
+    activation.started = this.#start(activation, kind, request, backoff === undefined ? 0 : waitMs);
+    activation.gone = activation.started.then(async () => {
+      await activation.instance?.stopped;
+      const { ending } = activation;
+      this.#activations.delete(id);
       if (ending?.why === 'failed') {
         const failed = this.#failed(id, ending.error);
         // An agent that has taken messages gets another try for those that wait.
-        return waking.instance?.hasOpened === true ? undefined : failed;
+        return activation.instance?.hasOpened === true ? undefined : failed;
       }
       return ending?.next === undefined ? undefined : { is: 'elsewhere', node: ending.next };
     });
-    this.#wakings.set(id, waking);
-    return waking;
+    this.#activations.set(id, activation);
+    return activation;
   }
 
-  async #start(waking: Waking, kind: SleepingKind, request: WakeRequest, restMs: number) {
-    const { self, census, clock } = this.#parts;
-    using _reserved = census.reserve(self, request.id, kind.terms.name);
+  async #start(activation: Activation, kind: SleepingKind, request: WakeRequest, waitMs: number) {
+    const { self, placer, clock } = this.#parts;
+    using _reserved = placer.reserve(self, request.id, kind.config.name);
     this.#starting += 1;
     try {
-      if (restMs > 0) await pause(clock, restMs);
+      if (waitMs > 0) await pause(clock, waitMs);
       const record = await this.#take(kind, request);
       if ('is' in record) return record;
-      const instance = new AgentInstance(record.id, kind, this.#parts, this.#ownerOf(waking, record));
-      waking.instance = instance;
+      const instance = new AgentInstance(record.id, kind, this.#parts, this.#ownerOf(activation, record));
+      activation.instance = instance;
       instance.attach(record);
-      await instance.start().catch((error: unknown) => this.#stop(waking, { why: 'failed', error }));
+      await instance.start().catch((error: unknown) => this.#stop(activation, { why: 'failed', error }));
       return undefined;
     } finally {
       this.#starting -= 1;
     }
   }
 
-  #ownerOf(waking: Waking, record: FencedStore): InstanceOwner {
+  #ownerOf(activation: Activation, record: FencedStore): InstanceOwner {
     return {
       claim: Math.max(0, firstClaim - record.token),
       needsGrant: false, // The record has one holder.
       staysRegistered: false,
       open: async (_, signal) => {
-        await this.#admit(waking, record, signal);
+        await this.#admit(activation, record, signal);
         return record.open();
       },
       retryMs: (error) => {
@@ -216,17 +216,17 @@ export class Host {
         else if (!isQuorateError(error, 'ALREADY_REGISTERED')) return undefined;
         return againMs;
       },
-      onDone: () => this.#stop(waking, { why: 'idle' }),
-      onFailed: (error) => this.#stop(waking, { why: 'failed', error }),
-      onLost: () => this.#stop(waking, { why: 'lost' }),
+      onDone: () => this.#stop(activation, { why: 'idle' }),
+      onFailed: (error) => this.#stop(activation, { why: 'failed', error }),
+      onLost: () => this.#stop(activation, { why: 'lost' }),
     };
   }
 
-  async #take({ terms }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {
+  async #take({ config }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {
     const { records } = this.#parts;
     try {
-      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: terms.merge };
-      const taking = await records.take(id, terms.name, options);
+      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge };
+      const taking = await records.take(id, config.name, options);
       if (taking.outcome === 'taken') return taking.record;
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };
     } catch (error) {
@@ -236,10 +236,10 @@ export class Host {
   }
 
   /** Keeps an agent apart that may be what ends its processes, until the work that it takes up again is over. */
-  async #admit(waking: Waking, { id, losses }: FencedStore, signal: AbortSignal): Promise<void> {
-    if (this.#parts.obstacle(id) !== undefined) return this.#stop(waking, { why: 'leaving' });
-    const instance = waking.instance as AgentInstance;
-    const { maxFailures: maxLosses = usualMaxLosses } = instance.kind.terms;
+  async #admit(activation: Activation, { id, losses }: FencedStore, signal: AbortSignal): Promise<void> {
+    if (this.#parts.obstacle(id) !== undefined) return this.#stop(activation, { why: 'leaving' });
+    const instance = activation.instance as AgentInstance;
+    const { maxFailures: maxLosses = usualMaxLosses } = instance.kind.config;
     if (losses > 0 && losses >= maxLosses) {
       throw new Error(
         `Its process ended ${losses} times in a row while it was awake. Its next message wakes it again.`,
@@ -249,7 +249,7 @@ export class Host {
     const trial = await this.#parts.suspects.enter(losses, maxLosses, signal);
     const leave = (): void => trial[Symbol.dispose]();
     void instance.stopped.then(leave);
-    void waking.started.then(() => this.#activityOf(id)?.onRest(leave));
+    void activation.started.then(() => this.#activityOf(id)?.onRest(leave));
   }
 
   #failed(id: AgentId, thrown: unknown): Failed {
@@ -257,22 +257,22 @@ export class Host {
     const failure = describeThrown(thrown, maxFailureBytes);
     const why = failureText(failure);
     const last: Failed = { is: 'failed', why, failure };
-    const rest = this.#resting.get(id);
-    const failures = rest === undefined || now > rest.until + goodRunMs ? 1 : rest.failures + 1;
+    const backoff = this.#backoffs.get(id);
+    const failures = backoff === undefined || now > backoff.until + goodRunMs ? 1 : backoff.failures + 1;
     const until = now + backoffMs(failures);
-    keepNewest(this.#resting, id, { failures, until, last }, maxResting);
+    keepNewest(this.#backoffs, id, { failures, until, last }, maxBackoffs);
     this.#parts.onFailed({ agent: id, kind: kindOfId(id), error: why, failure });
     return last;
   }
 
   /** Returns why the agent does not fit now. Idle agents make room for it. */
   #lackOfRoom(id: AgentId, kind: string): string | undefined {
-    const { self, census, registry } = this.#parts;
-    const refusal = census.refusalAt(self, id, kind);
+    const { self, placer, registry } = this.#parts;
+    const refusal = placer.refusalAt(self, id, kind);
     if (refusal !== undefined) {
       const { resource = '', needs } = refusal;
       const isInTheWay = (other: AgentId): boolean =>
-        census.rulesOf(kindOfId(other)).requires?.[resource] !== undefined ||
+        placer.rulesOf(kindOfId(other)).requires?.[resource] !== undefined ||
         [other, kindOfId(other)].includes(`${needs}`);
       if (isCrowded(refusal)) this.#makeRoom(1, isInTheWay);
       return refusalInWords(refusal, kind);

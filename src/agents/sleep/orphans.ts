@@ -57,7 +57,7 @@ export class Orphans {
 
   async #read(signal: AbortSignal): Promise<void> {
     const { self, clock, records, kinds, supervised } = this.#parts;
-    const hosts = kinds.hosts.of(this.#kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+    const hosts = kinds.hosts.staying(this.#kind);
     const seen = new Map<AgentId, number>();
     let isEarly = false;
     this.#hasMore = false;

@@ -18,23 +18,23 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
-import type { HostedKind, KindTerms } from '../kind-options.ts';
+import type { HostedKind, KindConfig } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
 import type { Resumption } from '../supervision/resumption.ts';
-import { Census, type CensusParts, isCrowded } from './census.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
 import { Orphans, type OrphansParts } from './orphans.ts';
 import { findRequest, hostId, kindRequest, sleepRequest, wakeRequest } from './requests.ts';
-import { hasQuorum, MeshWaker, type WakerParts, type Wish } from './waker.ts';
+import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
+import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
   extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError'>,
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
-    Pick<CensusParts, 'membership'> {
+    Pick<WakePlacerParts, 'membership'> {
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
@@ -59,7 +59,7 @@ export class Sleep {
   readonly #hosted = new Map<string, SleepingKind>();
   /** The hosted kinds that are not leaving this node. */
   readonly #orphans = new Map<string, Orphans>();
-  readonly #census: Census;
+  readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
   #stopChecking: (() => void) | undefined;
@@ -71,11 +71,11 @@ export class Sleep {
     this.#self = self;
     const hosted = this.#hosted;
     const kinds = new SleepingKinds(parts.entries, parts.hosts, () => this.#check());
-    const census = new Census({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.terms.rules });
+    const placer = new WakePlacer({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.config.rules });
     this.kinds = kinds;
-    this.#census = census;
-    this.#host = new Host({ ...parts, self, census, hosted, obstacle: (id) => this.#obstacle(id) });
-    this.#waker = new MeshWaker({ ...parts, kinds, census, admits: this.admits });
+    this.#placer = placer;
+    this.#host = new Host({ ...parts, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
+    this.#waker = new MeshWaker({ ...parts, kinds, placer, admits: this.admits });
     parts.messaging.lines.waker = this.#waker;
     this.#serve();
   }
@@ -110,16 +110,16 @@ export class Sleep {
   // Hosting.
 
   /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
-  kindOf(terms: KindTerms, idleMs: number, make: HostedKind['factory']): SleepingKind {
+  kindOf(config: KindConfig, idleMs: number, make: HostedKind['factory']): SleepingKind {
     const { clock, messaging } = this.#parts;
     const idle = new IdleWatch(clock, idleMs);
     const parts = { clock, progressOf: (id: AgentId) => messaging.progressOf(id) };
     const factory = async (context: PlainContext) => {
       const { id, signal } = context;
       // A child or a member of a team lives as long as what it belongs to.
-      if (kindOfId(id) !== terms.name) return make(context);
+      if (kindOfId(id) !== config.name) return make(context);
       const sleep = (): void => {
-        if (this.#host.instanceOf(id) !== undefined || this.kinds.sleeps(terms.name)) context.done();
+        if (this.#host.instanceOf(id) !== undefined || this.kinds.sleeps(config.name)) context.done();
       };
       const activity: Activity = new Activity(parts, id, idleMs, sleep);
       const handler = await make({
@@ -137,11 +137,11 @@ export class Sleep {
       signal.addEventListener('abort', () => idle.delete(activity), { once: true });
       return handler;
     };
-    return { terms, factory, idle };
+    return { config, factory, idle };
   }
 
   define(kind: SleepingKind): void {
-    const { name } = kind.terms;
+    const { name } = kind.config;
     this.#hosted.set(name, kind);
     if (!this.#isDraining) {
       const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
@@ -151,7 +151,7 @@ export class Sleep {
   }
 
   async undefine(kind: HostedKind): Promise<void> {
-    const { name } = kind.terms;
+    const { name } = kind.config;
     if (this.#hosted.get(name) !== kind) return;
     await this.#leave(name, true);
     if (this.#hosted.get(name) === kind) this.#hosted.delete(name);
@@ -181,9 +181,9 @@ export class Sleep {
     const { clock, messaging, hosts, registry, status } = this.#parts;
     this.#orphans.get(kind)?.stop();
     this.#orphans.delete(kind);
-    const hasOther = (): boolean => hosts.of(kind).some(({ node, isLeaving }) => node !== this.#self && !isLeaving);
+    const hasOther = (): boolean => hosts.staying(kind).some((node) => node !== this.#self);
     if (!mustEnd && !hasOther()) return;
-    const { startTimeoutMs, stopTimeoutMs } = (this.#hosted.get(kind) as SleepingKind).terms;
+    const { startTimeoutMs, stopTimeoutMs } = (this.#hosted.get(kind) as SleepingKind).config;
     const leave = async (id: AgentId): Promise<void> => {
       await this.#host.end(id, { why: 'leaving' });
       // The casts that were left in its mailbox.
@@ -225,11 +225,15 @@ export class Sleep {
   }
 
   /** Rejects with `AGENT_FAILED` and `TIMED_OUT`. */
-  async wake(id: AgentId, wish: Wish, { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions): Promise<Spot> {
+  async wake(
+    id: AgentId,
+    options: WakeOptions,
+    { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions,
+  ): Promise<Spot> {
     using late = new Deadline(this.#parts.clock, timeoutMs, () => this.#waker.late(id, search, duration(timeoutMs)));
     const over = firstOf(late.signal, signal);
     const search: Search = { refused: undefined, why: undefined, isWanted: () => !over.aborted };
-    const spot = await untilAborted(this.#waker.find(id, search, wish), over);
+    const spot = await untilAborted(this.#waker.find(id, search, options), over);
     over.throwIfAborted();
     return spot as Spot;
   }
@@ -274,8 +278,8 @@ export class Sleep {
       throw new QuorateError('NOT_FOUND', `Agent '${id}' cannot move: it is not awake. See agents.list().`, { id });
     }
     if (to === from) return;
-    const next = to ?? this.#census.choose(id, kind, [from]);
-    const refusal = typeof next === 'string' ? this.#census.refusalAt(next, id, kind) : undefined;
+    const next = to ?? this.#placer.choose(id, kind, [from]);
+    const refusal = typeof next === 'string' ? this.#placer.refusalAt(next, id, kind) : undefined;
     if (typeof next !== 'string' || next === from || (refusal !== undefined && !isCrowded(refusal))) {
       const why = refusal ? `That node was refused: ${refusalInWords(refusal, kind)}.` : 'No other node can take it.';
       throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });

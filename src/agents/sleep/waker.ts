@@ -14,9 +14,9 @@ import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { recordLeaseMs } from '../states/commands.ts';
-import type { Census } from './census.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
+import type { WakePlacer } from './wake-placer.ts';
 
 /** The agents that run under the supervisor, although their kind has `idleMs`. */
 export interface Supervised {
@@ -35,13 +35,13 @@ export interface WakerParts {
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;
   readonly kinds: SleepingKinds;
-  readonly census: Census;
+  readonly placer: WakePlacer;
   readonly supervised: Supervised;
   /** Whether an agent of this node takes messages. */
   readonly admits: (id: AgentId, claim: number) => boolean;
 }
 
-export interface Wish extends Omit<WakeRequest, 'id'> {
+export interface WakeOptions extends Omit<WakeRequest, 'id'> {
   /** The node to ask first. */
   readonly node?: NodeId | undefined;
 }
@@ -80,14 +80,14 @@ export class MeshWaker implements Waker {
   }
 
   /** Also resolves with undefined if the agent is no longer an orphan. */
-  async find(id: AgentId, search: Search, { node: first, ...wish }: Wish = {}): Promise<Spot | undefined> {
+  async find(id: AgentId, search: Search, { node: first, ...options }: WakeOptions = {}): Promise<Spot | undefined> {
     const { clock } = this.#parts;
     let { refused } = search;
     for (let pauseMs = firstPauseMs; search.isWanted(); pauseMs = Math.min(longestPauseMs, 2 * pauseMs)) {
       // The registry may still show an orphan on the lost node.
-      const known = wish.isOrphan ? undefined : this.spotOf(id);
+      const known = options.isOrphan ? undefined : this.spotOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
-      const found = await this.#try({ id, ...wish }, first ?? refused?.node, search);
+      const found = await this.#try({ id, ...options }, first ?? refused?.node, search);
       if (found === 'absent') return undefined;
       if (found !== undefined && !isSame(found, refused)) return found;
       await pause(clock, pauseMs);
@@ -98,14 +98,14 @@ export class MeshWaker implements Waker {
   }
 
   async #try(request: WakeRequest, first: NodeId | undefined, search: Search): Promise<Spot | 'absent' | undefined> {
-    const { kinds, supervised, census, entries } = this.#parts;
+    const { kinds, supervised, placer, entries } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
     if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
     const asked: NodeId[] = [];
     let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
     for (let hops = 0; hops < maxHops && search.isWanted(); hops++) {
-      const node = next ?? census.choose(id, kind, asked);
+      const node = next ?? placer.choose(id, kind, asked);
       if (typeof node !== 'string') search.why = node.why;
       if (typeof node !== 'string' || asked.includes(node)) return undefined;
       asked.push(node);
@@ -130,9 +130,9 @@ export class MeshWaker implements Waker {
   }
 
   async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
-    const { messaging, census, entries } = this.#parts;
+    const { messaging, placer, entries } = this.#parts;
     // The host counts its own.
-    using _reserved = node === entries.self ? undefined : census.reserve(node, request.id, kindOfId(request.id));
+    using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
     try {
       return v.parse(wakeAnswer, await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs }));
     } catch (error) {

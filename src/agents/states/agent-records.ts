@@ -22,15 +22,15 @@ import {
   takenSchema,
 } from './commands.ts';
 import { FencedStore } from './fenced-store.ts';
-import { inRank } from './lineage.ts';
 import { RecordSession, type RecordTools } from './record-session.ts';
-import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, Taking } from './records.ts';
+import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
+import { inRank } from './version-vector.ts';
 
 type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token'>;
 
 /** What a take has found, before any state is loaded. */
-export type Holding =
-  | Exclude<Taking, { outcome: 'taken' }>
+export type HoldResult =
+  | Exclude<TakeResult, { outcome: 'taken' }>
   | {
       readonly outcome: 'taken';
       readonly record: FencedStore;
@@ -50,20 +50,20 @@ export class AgentRecords implements Records {
     this.#tools = tools;
   }
 
-  async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<Taking> {
+  async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<TakeResult> {
     const { onlyIfExists, onlyIfOrphan, signal, timeoutMs } = options;
-    const patience = { signal, timeoutMs };
+    const wait = { signal, timeoutMs };
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
-    const holding = await this.hold(wanted, patience).catch(async (error: unknown) => {
+    const result = await this.hold(wanted, wait).catch(async (error: unknown) => {
       if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
       // At the quota, agents that exist still wake.
-      const existing = await this.hold({ ...wanted, mode: 'existing' }, patience);
+      const existing = await this.hold({ ...wanted, mode: 'existing' }, wait);
       if (existing.outcome === 'absent') throw error;
       return existing;
     });
-    if (holding.outcome !== 'taken') return holding;
-    const { record, saves, input } = holding;
+    if (result.outcome !== 'taken') return result;
+    const { record, saves, input } = result;
     try {
       record.startWith(input && decodeStored(input), await this.#stateOf(kind, saves, options));
     } catch (error) {
@@ -76,9 +76,9 @@ export class AgentRecords implements Records {
   }
 
   /** Like `take`, but leaves the saves to the caller. */
-  hold(wanted: Wanted, options: OrderingOptions): Promise<Holding> {
+  hold(wanted: Wanted, options: OrderingOptions): Promise<HoldResult> {
     let record: FencedStore | undefined;
-    const takeOnce = async (within: OrderingOptions): Promise<Holding> => {
+    const takeOnce = async (within: OrderingOptions): Promise<HoldResult> => {
       for (let other = this.#heldHere(wanted.id); other !== undefined && other !== record; ) {
         if (other.releasing === undefined) return { outcome: 'held', node: this.#tools.self };
         await untilAborted(other.releasing, within.signal);
@@ -100,16 +100,16 @@ export class AgentRecords implements Records {
         throw error;
       });
       record.isDoubtful = isDoubtful;
-      return holdingOf(answer, record, session);
+      return resultOf(answer, record, session);
     };
     const giveUp = (): void => {
       if (record?.isDoubtful === true) void record.release({ isUnfinished: true });
       else record?.drop();
     };
     return this.#tools.client.retry(takeOnce, options).then(
-      (holding) => {
-        if (holding.outcome !== 'taken') giveUp();
-        return holding;
+      (result) => {
+        if (result.outcome !== 'taken') giveUp();
+        return result;
       },
       (error: unknown) => {
         giveUp();
@@ -206,7 +206,7 @@ export class AgentRecords implements Records {
 const isUnsent = (error: unknown): boolean =>
   error instanceof QuorateError && ['NO_QUORUM', 'NO_VALIDATORS', 'REJECTED', 'WRONG_VERSION'].includes(error.code);
 
-function holdingOf(answer: Answer, record: FencedStore, session: RecordSession): Holding {
+function resultOf(answer: Answer, record: FencedStore, session: RecordSession): HoldResult {
   const { id, kind } = record;
   if (!answer.ok && answer.code === 'CONFLICT') return { outcome: 'held', node: answer.data['node'] as NodeId };
   if (!answer.ok && answer.code === 'NOT_FOUND') return { outcome: 'absent' };

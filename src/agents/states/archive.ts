@@ -13,8 +13,8 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { SavedAgent } from '../agents.ts';
 import { type ArchivedSave, filterSchema, pageSchema, savesSchema, sizeOf } from './commands.ts';
 import { IdFilter } from './id-filter.ts';
-import { includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { OwnStore } from './own-store.ts';
+import { includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
 export interface ArchiveParts {
   readonly clock: Clock;

@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import { bytesOf, knownNode, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
 import { filterBytes } from './id-filter.ts';
-import { isFenced, lineageSchema, type SaveName } from './lineage.ts';
+import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
 export const recordLeaseMs = 10_000;
@@ -20,7 +20,7 @@ export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
 const save = v.strictObject({
   kind: name,
   savedAt: whole(1),
-  lineage: v.optional(lineageSchema),
+  lineage: v.optional(versionVectorSchema),
   /** Encoded, or a reference. */
   state: v.optional(storedValue),
 });
@@ -53,7 +53,7 @@ export const commands = v.variant('kind', [
     id: name,
     token: whole(),
     save: v.pipe(
-      v.strictObject({ savedAt: whole(1), lineage: lineageSchema, state: storedValue }),
+      v.strictObject({ savedAt: whole(1), lineage: versionVectorSchema, state: storedValue }),
       v.check((given) => isFenced(given)),
     ),
     need,

@@ -7,9 +7,9 @@ import { parseReply, unwrap } from '../../protocols/coordination/client/answers.
 import type { LossReason } from '../../protocols/coordination/client/lease.ts';
 import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
 import { recordLeaseMs } from './commands.ts';
-import { fencedAfter, includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { RecordSession, RecordTools, SessionMember } from './record-session.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
+import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
 const whyLost: Partial<Record<LossReason, string>> = {
   released: 'its run has ended',

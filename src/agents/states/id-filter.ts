@@ -14,7 +14,7 @@ export const blockBytes = 256;
 export const filterBytes = 256 * blockBytes;
 
 /** Returns the block of an id, and its bits in that block. */
-export function placeOf(id: string): { readonly block: number; readonly bits: readonly number[] } {
+export function positionOf(id: string): { readonly block: number; readonly bits: readonly number[] } {
   const digest = Buffer.from(hash('sha256', id, 'hex'), 'hex');
   return { block: digest[0] as number, bits: [1, 3, 5].map((at) => digest.readUInt16BE(at) % (8 * blockBytes)) };
 }
@@ -44,7 +44,7 @@ export class IdFilter {
 
   has(id: string): boolean {
     if (this.bytes === undefined) return false;
-    const { block, bits } = placeOf(id);
+    const { block, bits } = positionOf(id);
     return hasBits(this.bytes.subarray(block * blockBytes), bits);
   }
 
@@ -57,7 +57,7 @@ export class IdFilter {
 
   /** Returns whether the filter has changed. */
   add(id: string): boolean {
-    const { block, bits } = placeOf(id);
+    const { block, bits } = positionOf(id);
     this.bytes ??= new Uint8Array(filterBytes);
     return setBits(this.bytes.subarray(block * blockBytes), bits);
   }

@@ -3,7 +3,7 @@ import { decodeLarge, decodeValue, encodeInOrder } from '../../base/encoding/cod
 import { isExtended } from '../../base/encoding/extensions.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { Value } from '../../base/value.ts';
-import type { Saved } from './lineage.ts';
+import type { Saved } from './version-vector.ts';
 
 const field = 'quorate.encoded';
 

@@ -21,7 +21,7 @@ const protocol = '/quorate/states/1';
 /** The most values that a node hands to one peer at a time. */
 export const maxHandedOver = 16;
 /** A transfer may take this long, and longer by a millisecond for each `slowestBytesPerMs`. Milliseconds. */
-const patienceMs = 10_000;
+const transferMs = 10_000;
 const slowestBytesPerMs = 250;
 
 export interface StatePeersParts {
@@ -58,7 +58,7 @@ export class StatePeers {
   async handOver(reference: ValueReference, peer: NodeId): Promise<boolean> {
     if (this.#hasStopped) return false;
     const { network, clock, ensureConnected, onError } = this.#parts;
-    using late = new Deadline(clock, patienceMs + reference.bytes / slowestBytesPerMs, () => new Error('No answer.'));
+    using late = new Deadline(clock, transferMs + reference.bytes / slowestBytesPerMs, () => new Error('No answer.'));
     const { signal } = late;
     // The caller turns to another peer.
     const report = (error: unknown): undefined => {

@@ -18,7 +18,7 @@ export interface TakeOptions extends OrderingOptions {
   readonly merge?: ((winner: Value, loser: Value) => Value) | undefined;
 }
 
-export type Taking =
+export type TakeResult =
   | { readonly outcome: 'taken'; readonly record: FencedStore }
   /** `node` is this node if it holds the record already, or is taking it. */
   | { readonly outcome: 'held'; readonly node: NodeId }
@@ -54,7 +54,7 @@ export interface Records {
    * Takes a record in one commit. Rejects with `ALREADY_REGISTERED` if the id has another kind, and with
    * `LIMIT_EXCEEDED`. If it rejects, what it may have taken becomes an orphan.
    */
-  take(id: AgentId, kind: string, options?: TakeOptions): Promise<Taking>;
+  take(id: AgentId, kind: string, options?: TakeOptions): Promise<TakeResult>;
   get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined>;
   /** Yields the records of a kind in the order of their ids. It reads all ids with the prefix, in pages. */
   list(kind: string, options?: RecordListOptions): AsyncGenerator<RecordInfo, void>;

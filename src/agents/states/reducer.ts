@@ -43,7 +43,6 @@ import {
   withdrawnFrom,
 } from './holds.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
-import { fencedAfter, fencedAt, includes, inRank, isFenced, isSameSave } from './lineage.ts';
 import {
   addToFilter,
   countOf,
@@ -53,12 +52,13 @@ import {
   forgetDeletion,
   hasSaves,
   inputs,
-  type Kept,
   pageOfSaves,
   published,
   putSave,
+  type StoredSave,
   savesOf,
 } from './saves.ts';
+import { fencedAfter, fencedAt, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
 
 /** The most conflicting saves of one agent. They fit into one answer. */
 export const maxConflicts = 3;
@@ -213,7 +213,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Session, co
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
 function admit(
   { id, of: kind, mode, input }: CommandOf<'take'>,
-  before: readonly Kept[],
+  before: readonly StoredSave[],
   isOrphan: boolean,
   context: RowCommandContext,
 ): Answer | undefined {
@@ -231,7 +231,7 @@ function admit(
 }
 
 /** Returns whether the agent existed, or was held. */
-function erase(id: string, before: readonly Kept[], context: RowCommandContext): boolean {
+function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
   const wasHeld = withdraw(id, context);
   const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
@@ -248,7 +248,7 @@ function clear({ of, prefix, after }: CommandOf<'clear'>, context: RowCommandCon
 }
 
 /** Describes an agent that exists. Its size is that of its conflicting saves together. */
-function recordOf(rows: RowReader, id: string, kept: readonly Kept[]) {
+function recordOf(rows: RowReader, id: string, kept: readonly StoredSave[]) {
   const [first] = inRank(kept.filter(exists));
   if (first === undefined) return undefined;
   const bytes = kept.reduce((sum, save) => sum + sizeOf(save), 0);
@@ -258,7 +258,7 @@ function recordOf(rows: RowReader, id: string, kept: readonly Kept[]) {
 function page(query: Query & { kind: 'states.page' | 'states.records' }, rows: RowReader): Answer {
   const { found, next } = pageOfSaves(rows, query.prefix, query.after, pageIds);
   const more = next === undefined ? {} : { next };
-  const ofKind = (save: Kept): boolean => query.kind === 'states.page' || save.kind === query.of;
+  const ofKind = (save: StoredSave): boolean => query.kind === 'states.page' || save.kind === query.of;
   const records = [...found].map(([id, kept]) => recordOf(rows, id, kept.filter(ofKind))).filter((one) => !!one);
   if (query.kind === 'states.records') return done({ records, ...more });
   return done({ saves: records.flatMap(([id, kind, bytes]) => (bytes > 0 ? [[id, kind, bytes]] : [])), ...more });

@@ -13,9 +13,9 @@ import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { Archive } from './archive.ts';
 import type { ArchivedSave } from './commands.ts';
 import { inlineOf } from './inline.ts';
-import { maxStateBytes, type Saved, type SaveName } from './lineage.ts';
 import { isShort, type OwnStore } from './own-store.ts';
 import { maxHandedOver, type StatePeers } from './peers.ts';
+import { maxStateBytes, type Saved, type SaveName } from './version-vector.ts';
 
 export interface SavedStatesParts {
   readonly store: OwnStore;
@@ -24,7 +24,7 @@ export interface SavedStatesParts {
   readonly peers: StatePeers | undefined;
   /** As in `KindHosts`. */
   readonly hosts: {
-    of(kind: string): readonly { readonly node: NodeId; readonly isLeaving: boolean }[];
+    staying(kind: string): NodeId[];
     storers(): NodeId[];
   };
   /** Returns the nodes that have written a spec of the agent. */
@@ -139,7 +139,7 @@ export class SavedStates {
   #likelyHolders({ id, kind }: AgentName): NodeId[] {
     const { hosts } = this.#parts;
     const others = hosts.storers();
-    const staying = new Set(hosts.of(kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node])));
+    const staying = new Set(hosts.staying(kind));
     const inTurn = (nodes: readonly NodeId[]): NodeId[] =>
       nodes.slice(0, maxAsked).map((_, turn) => ownerOf(id, nodes, turn) as NodeId);
     const [able, rest] = [others.filter((node) => staying.has(node)), others.filter((node) => !staying.has(node))];

@@ -7,18 +7,18 @@ import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols
 import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
 import type { ArchivedSave } from './commands.ts';
 import { forgetOrphan } from './holds.ts';
-import { blockBytes, filterBytes, placeOf, setBits } from './id-filter.ts';
-import { fencedAfter, fencedBranch, type Lineage } from './lineage.ts';
+import { blockBytes, filterBytes, positionOf, setBits } from './id-filter.ts';
+import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
 export const deletionMs = 24 * 60 * 60_000;
 
-export interface Kept extends ArchivedSave {
+export interface StoredSave extends ArchivedSave {
   /** Set on a deletion. */
   readonly until?: number | undefined;
 }
 
-type Row = readonly [kind: string, savedAt: number, state?: Uint8Array, lineage?: Lineage, until?: number];
+type Row = readonly [kind: string, savedAt: number, state?: Uint8Array, lineage?: VersionVector, until?: number];
 
 const saves = table<readonly [id: string, branch: number], Row>('states.save');
 export const inputs = table<[id: string], Uint8Array>('states.input');
@@ -28,15 +28,15 @@ const filter = table<[block: number], Uint8Array>('states.filter');
 /** The number of changes of the filter. */
 const filterVersion = table<[], number>('states.version');
 
-export const exists = ({ until }: Kept): boolean => until === undefined;
+export const exists = ({ until }: StoredSave): boolean => until === undefined;
 
 /** The short key of the fenced branch. */
 const fencedKey = -1;
-const keyOf = (id: string, { lineage }: Kept) =>
+const keyOf = (id: string, { lineage }: StoredSave) =>
   [id, lineage?.branch === fencedBranch ? fencedKey : (lineage?.branch ?? 0)] as const;
 
 /** The lineage of an agent that has only fenced saves follows from its timestamp, and is left out. */
-function pack({ kind, savedAt, state, lineage, until }: Kept): Row {
+function pack({ kind, savedAt, state, lineage, until }: StoredSave): Row {
   const isPlain =
     lineage?.branch === fencedBranch &&
     lineage.seen.length === 0 &&
@@ -46,17 +46,17 @@ function pack({ kind, savedAt, state, lineage, until }: Kept): Row {
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1) as unknown as Row;
 }
 
-function unpack(branch: number, [kind, savedAt, state, given, until]: Row): Kept {
+function unpack(branch: number, [kind, savedAt, state, given, until]: Row): StoredSave {
   const lineage = given ?? (branch === fencedKey ? fencedAfter([], savedAt).lineage : undefined);
   return { kind, savedAt, ...(lineage && { lineage }), ...(state && { state }), ...(until !== undefined && { until }) };
 }
 
-export const savesOf = (rows: RowReader, id: string): readonly Kept[] => [
+export const savesOf = (rows: RowReader, id: string): readonly StoredSave[] => [
   ...rows.range(saves, [id]).map(([[, branch], row]) => unpack(branch, row)),
 ];
 
 /** Returns the saves as clients get them. */
-export const published = (kept: readonly Kept[]) =>
+export const published = (kept: readonly StoredSave[]) =>
   kept
     .filter(({ savedAt }) => savedAt > 0)
     .map(({ until: _, ...save }) => ({ ...save, lineage: save.lineage as never }));
@@ -67,7 +67,7 @@ export const hasSaves = (rows: RowReader): boolean => rows.first(saves, []) !== 
 
 /** Returns the saves of at most `most` ids with a prefix, and the last of those ids if more follow. */
 export function pageOfSaves(rows: RowReader, prefix: string, after: string | undefined, most: number) {
-  const found = new Map<string, Kept[]>();
+  const found = new Map<string, StoredSave[]>();
   const range: RangeOptions<[string, number]> = { from: [prefix], after: after === undefined ? undefined : [after] };
   for (const [[id, branch], row] of rows.range(saves, [], range)) {
     if (!id.startsWith(prefix)) break;
@@ -80,14 +80,14 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
 /** Replaces the saves `before` of an agent by `save` and those of them that `stay`. */
 export function putSave(
   id: string,
-  save: Kept,
-  { before, stay = [] }: { readonly before: readonly Kept[]; readonly stay?: readonly Kept[] },
+  save: StoredSave,
+  { before, stay = [] }: { readonly before: readonly StoredSave[]; readonly stay?: readonly StoredSave[] },
   context: RowCommandContext,
 ): void {
   const { rows, client: node } = context;
   const payer = { node, name: save.kind };
   const key = keyOf(id, save);
-  const isElsewhere = (other: Kept): boolean => keyOf(id, other)[1] !== key[1];
+  const isElsewhere = (other: StoredSave): boolean => keyOf(id, other)[1] !== key[1];
   for (const other of before) if (!stay.includes(other) && isElsewhere(other)) rows.delete(saves, keyOf(id, other));
   rows.put(saves, key, pack(save), payer);
   if (save.until !== undefined) context.schedule({ at: save.until, key: id, kind: 'retention' }, payer);
@@ -111,7 +111,7 @@ export function forgetDeletion({ key, at }: RowDeadline, { rows }: RowContext): 
 
 export function addToFilter(texts: readonly string[], payer: Payer, { rows }: RowContext): void {
   for (const text of texts) {
-    const { block, bits } = placeOf(text);
+    const { block, bits } = positionOf(text);
     const bytes = Uint8Array.from(rows.get(filter, [block]) ?? new Uint8Array(blockBytes));
     if (!setBits(bytes, bits)) continue;
     rows.put(filter, [block], bytes, payer);

@@ -6,7 +6,7 @@ import type { AgentId } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import type { Belongings } from '../context.ts';
+import type { OwnedResources } from '../context.ts';
 import { accepted, type Depth, deletedStreams, maxStreamName, streamsPage, unlimited } from './commands.ts';
 import { Feed } from './feed.ts';
 import { type HandleParts, StreamHandle, statusOf, textOf } from './handle.ts';
@@ -74,7 +74,7 @@ export class MeshStreams implements Streams {
   }
 
   /** A stream belongs to the agent whose id is its name up to the last slash. */
-  readonly belongings: Belongings = {
+  readonly resources: OwnedResources = {
     delete: async (id, options) => (await this.#deleteAll(`${id}/`, 'flat', options)) > 0,
     deleteAll: async (prefix, options) => void (await this.#deleteAll(prefix, 'nested', options)),
   };

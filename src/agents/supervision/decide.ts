@@ -2,8 +2,8 @@
  * Decides what a node does about one agent. Pure.
  *
  * Intuition: every node checks every agent, and nearly always has nothing to do. The host of an agent runs it.
- * If an agent has no usable host, one node, its keeper, chooses the next host and writes that in a spec.
- * If the keeper is lost too, or has no spec of the agent, the next keeper takes over.
+ * If an agent has no usable host, one node, its scheduler, chooses the next host and writes that in a spec.
+ * If the scheduler is lost too, or has no spec of the agent, the next scheduler takes over.
  *
  * Invariants: of the nodes that have the same entries, only one takes each step. An agent that ended stays ended.
  * A node deletes its spec only when the current spec includes its state.
@@ -12,7 +12,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { WrittenSpec } from './spec.ts';
 
-export interface Situation {
+export interface DecisionInput {
   readonly self: NodeId;
   /** The current spec. */
   readonly newest: WrittenSpec;
@@ -26,10 +26,10 @@ export interface Situation {
   readonly isHosted: boolean;
   /** Whether its parent has ended. */
   readonly isOrphan: boolean;
-  /** Whether the host is unreachable but keeps the agent. Called only when a keeper has to act. */
+  /** Whether the host is unreachable but keeps the agent. Called only when a scheduler has to act. */
   readonly isLeftAlone: () => boolean;
-  /** Called only when a keeper has to act. */
-  readonly isKeeper: () => boolean;
+  /** Called only when a scheduler has to act. */
+  readonly isScheduler: () => boolean;
 }
 
 /**
@@ -43,25 +43,25 @@ export interface Situation {
  */
 export type Step = 'run' | 'yield' | 'move' | 'place' | 'end' | 'keep' | 'forget' | 'none';
 
-export function decide(situation: Situation): Step {
-  const { self, newest, isWritten, isOwnObsolete, running, isHosted, isOrphan, isKeeper, isLeftAlone } = situation;
+export function decide(input: DecisionInput): Step {
+  const { self, newest, isWritten, isOwnObsolete, running, isHosted, isOrphan, isScheduler, isLeftAlone } = input;
   const { spec, author } = newest;
   const isHere = spec.ending === undefined && spec.host === self;
   if (running !== undefined && !(isHere && running === spec.term)) return 'yield';
   const isStale = isOwnObsolete && author !== self;
   if (spec.ending !== undefined) {
-    if (!isWritten && isKeeper()) return 'keep';
+    if (!isWritten && isScheduler()) return 'keep';
     return isStale && isWritten ? 'forget' : 'none';
   }
-  if (isOrphan) return isKeeper() ? 'end' : 'none';
-  if (spec.isPinned && !isHosted) return isKeeper() && !isLeftAlone() ? 'end' : 'none';
-  if (!isHosted) return isKeeper() ? 'place' : 'none';
+  if (isOrphan) return isScheduler() ? 'end' : 'none';
+  if (spec.isPinned && !isHosted) return isScheduler() && !isLeftAlone() ? 'end' : 'none';
+  if (!isHosted) return isScheduler() ? 'place' : 'none';
   if (!isHere) return isStale && author === spec.host ? 'forget' : 'none';
   if (running === undefined) return 'run';
   return spec.next !== undefined && spec.next !== self ? 'move' : 'none';
 }
 
-export interface Keepers {
+export interface SchedulerChoice {
   /** The live nodes that host the kind. */
   readonly hosts: readonly NodeId[];
   readonly live: readonly NodeId[];
@@ -69,15 +69,15 @@ export interface Keepers {
   readonly lost: NodeId | undefined;
   /** The node that holds the agent until a host is found, if one does. */
   readonly holder?: NodeId | undefined;
-  /** How many keepers have timed out without acting. A keeper may never have received the spec. */
+  /** How many schedulers have timed out without acting. A scheduler may never have received the spec. */
   readonly turn: number;
 }
 
 /**
- * Returns the keeper: first the holder, or else the owner of the id among the hosts of the kind; then each live node in
+ * Returns the scheduler: first the holder, or else the owner of the id among the hosts of the kind; then each live node in
  * turn. Nodes that define the kind at the same moment would each be that owner, but they agree on the holder.
  */
-export function keeperOf(id: string, { hosts, live, lost, holder, turn }: Keepers): NodeId | undefined {
+export function schedulerOf(id: string, { hosts, live, lost, holder, turn }: SchedulerChoice): NodeId | undefined {
   if (turn === 0 && holder !== undefined) return holder;
   const able = hosts.filter((node) => node !== lost);
   const left = new Set(

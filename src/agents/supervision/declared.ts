@@ -5,16 +5,16 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { KindTerms } from '../kind-options.ts';
-import type { Placed } from './placer.ts';
+import type { KindConfig } from '../kind-options.ts';
+import type { PlacementRequest } from './placer.ts';
 import type { Spec } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
 type Declared = { readonly id: AgentId } & Partial<Spec>;
 
 /** Returns the agents that a kind declares. Pure. */
 function declaredAgents(
-  { name, count, perZone, onEveryNode }: Pick<KindTerms, 'name' | 'count' | 'perZone' | 'onEveryNode'>,
+  { name, count, perZone, onEveryNode }: Pick<KindConfig, 'name' | 'count' | 'perZone' | 'onEveryNode'>,
   hosts: readonly NodeId[],
   nodes: Pick<SharedEntries, 'zoneOf' | 'nameOf'>,
 ): readonly Declared[] {
@@ -36,12 +36,12 @@ const meetMs = 100;
 export interface DeclarationsParts {
   readonly clock: Clock;
   readonly entries: SharedEntries;
-  readonly specs: WrittenSpecs;
+  readonly specs: SpecStore;
   /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
   readonly settleMs: number;
   /** Chooses a node for each agent, in order. */
-  readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
-  readonly lookAgain: () => void;
+  readonly place: (wanted: readonly PlacementRequest[]) => readonly (NodeId | undefined)[];
+  readonly checkAgain: () => void;
 }
 
 export class Declarations {
@@ -54,18 +54,18 @@ export class Declarations {
   }
 
   /** Reconciles the kinds that this node hosts. Only one host of a kind acts, so its agents are placed together. */
-  uphold(kinds: readonly KindTerms[]): void {
+  reconcile(kinds: readonly KindConfig[]): void {
     const { specs, entries, settleMs } = this.#parts;
     for (const kind of this.#hostsSince.keys()) if (specs.hosts.of(kind).length === 0) this.#hostsSince.delete(kind);
     const wanted = new Map<string, ReadonlySet<AgentId>>();
-    for (const terms of kinds) {
-      const hosts = specs.hosts.of(terms.name).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+    for (const config of kinds) {
+      const hosts = specs.hosts.staying(config.name);
       // Wait, so that nodes that start together all get a share, and a new node first receives the existing specs.
-      const hasSettled = this.#unchangedMs(terms.name) >= settleMs;
-      if (!hasSettled || ownerOf(terms.name, hosts) !== entries.self) continue;
-      const declared = declaredAgents(terms, hosts, entries);
-      wanted.set(terms.name, new Set(declared.map(({ id }) => id)));
-      this.#createMissing(terms.name, declared);
+      const hasSettled = this.#unchangedMs(config.name) >= settleMs;
+      if (!hasSettled || ownerOf(config.name, hosts) !== entries.self) continue;
+      const declared = declaredAgents(config, hosts, entries);
+      wanted.set(config.name, new Set(declared.map(({ id }) => id)));
+      this.#createMissing(config.name, declared);
     }
     if (wanted.size > 0) this.#endSurplus(wanted);
   }
@@ -77,9 +77,9 @@ export class Declarations {
       const isWanted = former === undefined || (former.isDeclared && former.ending === 'unwanted');
       return isWanted ? [{ ...agent, kind, former }] : [];
     });
-    const places = place(missing.filter(({ host }) => host === undefined)).values();
+    const hosts = place(missing.filter(({ host }) => host === undefined)).values();
     for (const { id, former, ...facts } of missing)
-      specs.create(id, former, { ...facts, host: facts.host ?? places.next().value });
+      specs.create(id, former, { ...facts, host: facts.host ?? hosts.next().value });
   }
 
   /** Ends the agents that their kinds no longer declare. */
@@ -103,16 +103,13 @@ export class Declarations {
 
   /** Returns how long the hosts of a kind have been unchanged. */
   #unchangedMs(kind: string): number {
-    const { clock, specs, settleMs, lookAgain } = this.#parts;
-    const key = specs.hosts
-      .of(kind)
-      .flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]))
-      .join();
+    const { clock, specs, settleMs, checkAgain } = this.#parts;
+    const key = specs.hosts.staying(kind).join();
     let known = this.#hostsSince.get(kind);
     if (known?.key !== key) {
       known = { key, at: clock.now() };
       this.#hostsSince.set(kind, known);
-      if (settleMs > 0) for (const ms of [meetMs, settleMs]) clock.after(ms, lookAgain);
+      if (settleMs > 0) for (const ms of [meetMs, settleMs]) clock.after(ms, checkAgain);
     }
     return clock.now() - known.at;
   }

@@ -12,7 +12,7 @@ import {
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { extendedIn } from '../states/inline.ts';
-import { latestSave, lineageSchema, stamp } from '../states/lineage.ts';
+import { latestSave, stamp, versionVectorSchema } from '../states/version-vector.ts';
 import type { Spec } from './spec.ts';
 
 const kindPrefix = 'kind ';
@@ -75,8 +75,8 @@ const schema = v.object({
   input: v.optional(v.unknown()),
   state: v.optional(v.unknown()),
   savedAt: v.optional(stamp, 0),
-  lineage: v.optional(lineageSchema),
-  stored: v.optional(v.object({ state: reference, savedAt: stamp, lineage: v.optional(lineageSchema) })),
+  lineage: v.optional(versionVectorSchema),
+  stored: v.optional(v.object({ state: reference, savedAt: stamp, lineage: v.optional(versionVectorSchema) })),
   archivedAt: v.optional(stamp, 0),
   isRecorded: v.optional(v.boolean(), false),
   origin: v.optional(stamp),

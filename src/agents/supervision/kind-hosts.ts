@@ -62,6 +62,11 @@ export class KindHosts {
     return [...this.#hosts(kind).values()];
   }
 
+  /** Returns the hosts of the kind that are not shutting down. */
+  staying(kind: string): NodeId[] {
+    return this.of(kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+  }
+
   has(node: NodeId, kind: string): boolean {
     return this.#hosts(kind).has(node);
   }

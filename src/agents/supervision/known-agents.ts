@@ -12,15 +12,15 @@ import type { AgentId } from '../../base/value.ts';
 import type { AgentInstance } from '../instance.ts';
 import { Tallies } from '../placement/tallies.ts';
 import type { FencedStore } from '../states/fenced-store.ts';
-import type { Saved, SaveName } from '../states/lineage.ts';
 import { shortReference } from '../states/own-store.ts';
-import { bytesOf, shrunk } from './feed-room.ts';
+import type { Saved, SaveName } from '../states/version-vector.ts';
+import { bytesOf, shrunk } from './feed-space.ts';
 import type { Spec, WrittenSpec } from './spec.ts';
 
 /** The current spec of an agent, and what this node holds beyond it. */
 export interface Current extends WrittenSpec {
-  /** Specs whose state the current one does not include: it is later, or conflicts. */
-  readonly rivals: readonly WrittenSpec[];
+  /** Specs of concurrent versions, whose state the current one does not include: it is later, or conflicts. */
+  readonly siblings: readonly WrittenSpec[];
   /** Whether this node's own spec has such a state. */
   readonly isOwnNeeded: boolean;
   /** The values that these specs and this node's own one name. */
@@ -52,18 +52,18 @@ export interface KnownAgent {
   readonly ignoredBorn?: number | undefined;
   /** The run in this process. */
   readonly run?: Run | undefined;
-  /** The `WrittenSpecs.epoch` in which `current` was selected. */
+  /** The `SpecStore.epoch` in which `current` was selected. */
   epoch?: number;
   /** A run that has ended but is still registered, so that messages wait until the agent runs elsewhere. */
   leaving?: Run | undefined;
   /** When it may restart after a failure. */
-  rest?: { readonly term: number; readonly until: number } | undefined;
+  backoff?: { readonly term: number; readonly until: number } | undefined;
   /** The last save by this process, while this node has a spec of the agent. */
   lastSave?: SaveName | undefined;
   /** Its host before this node restarted. That host may be restarting too. */
   awaited?: NodeId | undefined;
-  /** Since when it has needed a keeper, and when this node last chose a host. */
-  homeless?: { readonly since: number; placedAt?: number } | undefined;
+  /** Since when it has needed a scheduler, and when this node last chose a host. */
+  unassigned?: { readonly since: number; placedAt?: number } | undefined;
   /** Why this node could not write its next host. */
   problem?: string | undefined;
   /** Since when it has been without a host, or its host has been unable to start it. */
@@ -72,7 +72,7 @@ export interface KnownAgent {
   largerSince?: number | undefined;
   /** When this node first saw the ending with this `at`, and its present `archivedAt`. */
   ending?: Pick<Spec, 'at' | 'archivedAt'> & { readonly seenAt: number; readonly changedAt: number };
-  /** The large state that peers have got, and the `WrittenSpecs.epoch` then. */
+  /** The large state that peers have got, and the `SpecStore.epoch` then. */
   spread?: { readonly hash: string; readonly epoch: number } | undefined;
 }
 
@@ -100,7 +100,7 @@ export class KnownAgents {
   /** The records whose spec is in no feed, the oldest first, and their bytes. */
   readonly #spare = new Map<Writable, number>();
   #spareBytes = 0;
-  readonly #buried = new Set<Writable>();
+  readonly #tombstones = new Set<Writable>();
 
   get(id: AgentId): KnownAgent | undefined {
     return this.#all.get(id);
@@ -139,32 +139,32 @@ export class KnownAgents {
   /** Drops the record of an agent that has no run here. An ending leaves a tombstone. */
   forget(id: AgentId): void {
     const agent = this.#all.get(id);
-    if (agent !== undefined) this.#bury(agent);
+    if (agent !== undefined) this.#tombstone(agent);
     this.#evict();
   }
 
-  #bury(agent: Writable): void {
+  #tombstone(agent: Writable): void {
     const { id, run, current, tombstone: former } = agent;
     if (run !== undefined) return;
     this.#setSpare(agent, false);
-    this.#buried.delete(agent);
+    this.#tombstones.delete(agent);
     this.#change(agent, { current: undefined, tombstone: undefined, ignoredBorn: undefined });
     const tombstone = current?.spec.ending === undefined ? former : tombstoneOf(current);
     if (tombstone === undefined) return;
-    const buried = { id, tombstone };
-    this.#all.set(id, buried);
-    this.#buried.add(buried);
+    const record = { id, tombstone };
+    this.#all.set(id, record);
+    this.#tombstones.add(record);
   }
 
   #evict(): void {
     const isFull = (): boolean => this.#spare.size > maxSpare || this.#spareBytes > maxSpareBytes;
     for (const agent of isFull() ? this.#spare.keys() : []) {
       if (!isFull()) break;
-      if (agent.leaving === undefined) this.#bury(agent);
+      if (agent.leaving === undefined) this.#tombstone(agent);
     }
-    while (this.#buried.size > maxTombstones) {
-      const agent = this.#buried.values().next().value as Writable;
-      this.#buried.delete(agent);
+    while (this.#tombstones.size > maxTombstones) {
+      const agent = this.#tombstones.values().next().value as Writable;
+      this.#tombstones.delete(agent);
       this.#change(agent, { tombstone: undefined });
     }
   }
@@ -173,8 +173,8 @@ export class KnownAgents {
     this.#spareBytes -= this.#spare.get(agent) ?? 0;
     this.#spare.delete(agent);
     if (!isSpare) return;
-    const { spec, rivals } = agent.current as Current;
-    const bytes = rivals.reduce((sum, rival) => sum + bytesOf(rival.spec), bytesOf(spec));
+    const { spec, siblings } = agent.current as Current;
+    const bytes = siblings.reduce((sum, sibling) => sum + bytesOf(sibling.spec), bytesOf(spec));
     this.#spare.set(agent, bytes);
     this.#spareBytes += bytes;
   }

@@ -8,16 +8,16 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import { inlineOf, sizeOfSaved } from '../states/inline.ts';
-import { type Saved, savedOf } from '../states/lineage.ts';
 import type { SavedStates } from '../states/saved-states.ts';
 import { encodeState, SaveQueue, type StateStore } from '../states/state-store.ts';
+import { type Saved, savedOf } from '../states/version-vector.ts';
 import type { Run } from './known-agents.ts';
 import { nextRun, type Spec } from './spec.ts';
+import type { SpecStore } from './spec-store.ts';
 import type { StateReplicator } from './state-replicator.ts';
-import type { WrittenSpecs } from './written-specs.ts';
 
 export interface MergeableStoreParts {
-  readonly specs: WrittenSpecs;
+  readonly specs: SpecStore;
   readonly states: SavedStates;
   readonly replicator: StateReplicator;
   /**

@@ -17,13 +17,13 @@ import { plan } from '../placement/plan.ts';
 import type { Tallies } from '../placement/tallies.ts';
 import { beganMs } from './known-agents.ts';
 import type { Spec } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
 /** For this long a new agent does not move again, and rebalancing moves nothing to a new node. Milliseconds. */
 const recentMs = 30_000;
 
 /** An agent that needs a node. */
-export interface Placed extends Pick<Spec, 'kind'> {
+export interface PlacementRequest extends Pick<Spec, 'kind'> {
   readonly id: AgentId;
   readonly zone?: string | undefined;
   /** The agent runs on one of these nodes only if it fits on no other. */
@@ -31,14 +31,14 @@ export interface Placed extends Pick<Spec, 'kind'> {
 }
 
 export class Placer {
-  readonly #specs: WrittenSpecs;
+  readonly #specs: SpecStore;
   readonly #membership: Pick<Membership, 'get'>;
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
 
   /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
   constructor(
-    specs: WrittenSpecs,
+    specs: SpecStore,
     membership: Pick<Membership, 'get'>,
     clock: Pick<Clock, 'wallNow'>,
     kinds: ReadonlyMap<string, HostedKind>,
@@ -54,24 +54,24 @@ export class Placer {
   }
 
   /** Returns a node for each agent, in order; undefined if no node fits. */
-  place(wanted: readonly Placed[]): readonly (NodeId | undefined)[] {
+  place(wanted: readonly PlacementRequest[]): readonly (NodeId | undefined)[] {
     return this.plan(wanted).map(({ node }) => node);
   }
 
   /** Plans one agent on the nodes that `isMeant` accepts. */
-  planOne(wanted: Placed, isMeant: (node: NodeId) => boolean): Placement {
+  planOne(wanted: PlacementRequest, isMeant: (node: NodeId) => boolean): Placement {
     const nodes = this.#nodes().filter(({ id }) => isMeant(id));
     return this.#plan([wanted], nodes, this.#specs.agents.placed)[0] as Placement;
   }
 
   /** Returns whether this node may run the agent beside those that already run here. */
-  hasRoom(wanted: Placed): boolean {
+  hasRoom(wanted: PlacementRequest): boolean {
     const { self, agents } = this.#specs;
     const own = this.#nodes(this.#kinds.keys(), self);
     return this.#plan([wanted], own, agents.running)[0]?.node !== undefined;
   }
 
-  plan(wanted: readonly Placed[]): readonly Placement[] {
+  plan(wanted: readonly PlacementRequest[]): readonly Placement[] {
     return wanted.length === 0 ? [] : this.#plan(wanted, this.#nodes(), this.#specs.agents.placed);
   }
 
@@ -83,7 +83,7 @@ export class Placer {
     return { nodes, agents: ids.map((id) => this.#describe(id)) };
   }
 
-  #plan(wanted: readonly Placed[], nodes: readonly HostNode[], tallies: Tallies): readonly Placement[] {
+  #plan(wanted: readonly PlacementRequest[], nodes: readonly HostNode[], tallies: Tallies): readonly Placement[] {
     const since = this.#clock.wallNow() - recentMs;
     const describe = (id: AgentId): SupervisedAgent => this.#describe(id);
     const groups = nodes.flatMap(({ id: node }) =>
@@ -131,11 +131,11 @@ export class Placer {
     return this.#clock.wallNow() - at < recentMs;
   }
 
-  #request({ id, kind, zone, avoid }: Placed): SupervisedAgent {
+  #request({ id, kind, zone, avoid }: PlacementRequest): SupervisedAgent {
     return { ...this.#rulesOf(kind), ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
   }
 
   #rulesOf(kind: string): PlacementRules {
-    return this.#kinds.get(kind)?.terms.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
+    return this.#kinds.get(kind)?.config.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
   }
 }

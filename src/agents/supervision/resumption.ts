@@ -28,7 +28,7 @@ export interface Resumption {
   /** Why this node runs no agents yet, and what to do. Undefined once it has the latest states. */
   readonly obstacle: string | undefined;
   /** The obstacle, if the mesh has kinds of agents, so that it matters. */
-  readonly complaint: string | undefined;
+  readonly warning: string | undefined;
   readonly isCurrent: boolean;
   /** What the disks of stopped nodes on this machine hold. */
   readonly feedsBeside: readonly FormerFeed[];
@@ -49,7 +49,7 @@ export interface Resumption {
 /** A mesh of one process waits for nobody. */
 export const noResumption: Resumption = {
   obstacle: undefined,
-  complaint: undefined,
+  warning: undefined,
   isCurrent: true,
   feedsBeside: [],
   begin: () => undefined,
@@ -85,9 +85,9 @@ const lookMs = 250;
 /** Hosts that start together meet within this time, so a shorter wait is not logged. A guess. Milliseconds. */
 const quietMs = 5_000;
 /** The most peers with which a node exchanges entries before it becomes current. */
-const maxWitnesses = 8;
-/** How long a slow witness is awaited if another has answered. Milliseconds. */
-const witnessMs = 2_000;
+const maxSyncPeers = 8;
+/** How long a slow peer is awaited if another has answered. Milliseconds. */
+const syncMs = 2_000;
 
 export class MeshResumption implements Resumption {
   readonly #parts: ResumptionParts;
@@ -110,7 +110,7 @@ export class MeshResumption implements Resumption {
     const { awaits, isNew } = this.#lastRun;
     const isSeeking = isNew && listed > 0 && !isHybrid;
     this.#report = { phase: 'starting', awaits, isNew, isSeeking, isKept, isHybrid };
-    this.#say({});
+    this.#publishReport({});
   }
 
   get isCurrent(): boolean {
@@ -129,7 +129,7 @@ export class MeshResumption implements Resumption {
       : 'This node is fetching the saved states of agents from other nodes.';
   }
 
-  get complaint(): string | undefined {
+  get warning(): string | undefined {
     return !this.isCurrent && Iterator.from(this.#parts.entries.keys()).some(isKindKey) ? this.obstacle : undefined;
   }
 
@@ -155,16 +155,16 @@ export class MeshResumption implements Resumption {
       return;
     }
     const unpublished = hasSource ? [] : keptIn(former, publish());
-    this.#say({ phase: 'waiting', awaits: joined(this.#report.awaits, unpublished) });
+    this.#publishReport({ phase: 'waiting', awaits: joined(this.#report.awaits, unpublished) });
     const warnAt = clock.now() + quietMs;
     this.#unsubscribe = [
       entries.onKey(reportKey, () => this.#look()),
       every(clock, lookMs, () => {
         this.#look();
-        const complaint = this.#hasWarned || clock.now() < warnAt ? undefined : this.complaint;
-        if (complaint === undefined) return;
+        const warning = this.#hasWarned || clock.now() < warnAt ? undefined : this.warning;
+        if (warning === undefined) return;
         this.#hasWarned = true;
-        warn(complaint);
+        warn(warning);
       }),
     ];
     this.#look();
@@ -179,7 +179,7 @@ export class MeshResumption implements Resumption {
 
   leave(): void {
     this.#stopLooking();
-    if (this.isCurrent) this.#say({ phase: 'stopping' });
+    if (this.isCurrent) this.#publishReport({ phase: 'stopping' });
   }
 
   /** Notes the nodes that outlive this one. Call it as late as possible: a node may still become current through it. */
@@ -188,7 +188,7 @@ export class MeshResumption implements Resumption {
     if (this.#report.phase === 'starting') return;
     const members = this.#parts.membership.members();
     const survivors = members.filter((member) => this.#outlives(member)).map((member) => survivorOf(member, members));
-    this.#say({ phase: 'stopped', awaits: joined(this.#report.awaits, survivors) });
+    this.#publishReport({ phase: 'stopped', awaits: joined(this.#report.awaits, survivors) });
   }
 
   onCurrent(listener: () => void): () => void {
@@ -202,29 +202,29 @@ export class MeshResumption implements Resumption {
   #look(): void {
     if (this.#report.phase !== 'waiting' || this.#isExchanging) return;
     if (this.#report.isSeeking && this.#parts.hasFoundMesh()) {
-      this.#say({ isSeeking: false }); // Each report calls this method again.
+      this.#publishReport({ isSeeking: false }); // Each report calls this method again.
       return;
     }
-    const elders = this.#report.isNew ? this.#newElders() : [];
-    if (elders.length > 0 && this.#report.awaits.length < maxAwaited) {
-      this.#say({ awaits: joined(this.#report.awaits, elders) });
+    const unawaited = this.#report.isNew ? this.#unawaitedNodes() : [];
+    if (unawaited.length > 0 && this.#report.awaits.length < maxAwaited) {
+      this.#publishReport({ awaits: joined(this.#report.awaits, unawaited) });
       return;
     }
     if (!this.#mayResume()) return;
     const peers = this.#parts.peers().filter((peer) => this.#isSupervisor(this.#parts.membership.get(peer)));
     if (peers.length === 0) this.#becomeCurrent();
-    else this.#confirm(peers.slice(0, maxWitnesses)).catch((error) => this.#parts.onError(error, 'resuming agents'));
+    else this.#confirm(peers.slice(0, maxSyncPeers)).catch((error) => this.#parts.onError(error, 'resuming agents'));
   }
 
   /** Returns the nodes with data that are not current, and not awaited yet. A new node waits as long as they do. */
-  #newElders(): readonly Survivor[] {
+  #unawaitedNodes(): readonly Survivor[] {
     const members = this.#parts.membership.members();
-    const isElder = (member: Member): boolean => {
+    const isUnawaited = (member: Member): boolean => {
       const report = this.#reportOf(member.id);
       if (report?.isNew !== false || !(report.phase === 'starting' || report.phase === 'waiting')) return false;
       return this.#outlives(member) && !this.#report.awaits.some(({ id }) => id === member.id);
     };
-    return members.filter(isElder).map((member) => survivorOf(member, members));
+    return members.filter(isUnawaited).map((member) => survivorOf(member, members));
   }
 
   /** A report can arrive before the specs of third nodes. The exchange also shows a stopping peer that it is outlived. */
@@ -233,10 +233,10 @@ export class MeshResumption implements Resumption {
     this.#isExchanging = true;
     let answers = 0;
     const exchanges = peers.map((peer) => exchange(peer).then(() => answers++));
-    await within(clock, witnessMs, Promise.allSettled(exchanges));
+    await within(clock, syncMs, Promise.allSettled(exchanges));
     this.#isExchanging = false;
-    const hasNews = this.#report.isNew && !this.#hasSource() && this.#newElders().length > 0;
-    if (answers > 0 && this.#unsubscribe.length > 0 && !hasNews && this.#mayResume()) this.#becomeCurrent();
+    const hasMoreToAwait = this.#report.isNew && !this.#hasSource() && this.#unawaitedNodes().length > 0;
+    if (answers > 0 && this.#unsubscribe.length > 0 && !hasMoreToAwait && this.#mayResume()) this.#becomeCurrent();
   }
 
   #mayResume(): boolean {
@@ -322,7 +322,7 @@ export class MeshResumption implements Resumption {
   #becomeCurrent(): void {
     this.#stopLooking();
     this.#beside = [];
-    this.#say({ phase: 'current', awaits: [], isNew: false, isSeeking: false });
+    this.#publishReport({ phase: 'current', awaits: [], isNew: false, isSeeking: false });
     if (this.#hasWarned) this.#parts.warn('This node runs agents again.');
     this.#events.emit('current', undefined);
   }
@@ -332,7 +332,7 @@ export class MeshResumption implements Resumption {
     this.#unsubscribe = [];
   }
 
-  #say(changes: Partial<Report>): void {
+  #publishReport(changes: Partial<Report>): void {
     this.#report = { ...this.#report, ...changes };
     this.#parts.entries.set(reportKey, reportEntry(this.#report));
   }

@@ -10,6 +10,8 @@ import type { HostedKind } from '../kind-options.ts';
 import type { AgentRecords } from '../states/agent-records.ts';
 import { recordLeaseMs } from '../states/commands.ts';
 import { inlineOf, sizeOfSaved, valueOfInline } from '../states/inline.ts';
+import type { AgentName } from '../states/saved-states.ts';
+import { encodeState } from '../states/state-store.ts';
 import {
   includes,
   isSameSave,
@@ -19,24 +21,22 @@ import {
   type Saved,
   savedOf,
   supersede,
-} from '../states/lineage.ts';
-import type { AgentName } from '../states/saved-states.ts';
-import { encodeState } from '../states/state-store.ts';
+} from '../states/version-vector.ts';
 import type { Run } from './known-agents.ts';
 import { MergeableStore, type MergeableStoreParts } from './mergeable-store.ts';
 import { nextRun, originOf, type Spec, saveClaim } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
 export interface RunStatesParts extends MergeableStoreParts {
   readonly records: AgentRecords;
   readonly clock: Clock;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   readonly runOf: (id: AgentId) => Run | undefined;
-  readonly lookAt: (id: AgentId) => void;
+  readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
-type Merge = NonNullable<HostedKind['terms']['merge']>;
+type Merge = NonNullable<HostedKind['config']['merge']>;
 
 const noArchive =
   'it may have a saved state with the validators, and too few of them answer. It starts by itself when they are back.';
@@ -52,7 +52,7 @@ export const pauseAfter = (tries: number): number => Math.min(1_000, 25 * 1.5 **
 
 export class RunStates {
   readonly #parts: RunStatesParts;
-  readonly #specs: WrittenSpecs;
+  readonly #specs: SpecStore;
   /** The merges that must read or store a state. They never reject. */
   readonly #merging = new Map<AgentId, Promise<void>>();
 
@@ -155,9 +155,9 @@ export class RunStates {
 
   /** Returns false if the run has been replaced. */
   #reconcileNow({ id, term }: Run, recorded: readonly Saved[] = []): boolean {
-    const { spec, rivals = [] } = this.#specs.newest(id) ?? {};
+    const { spec, siblings = [] } = this.#specs.newest(id) ?? {};
     if (spec?.term !== term || spec.host !== this.#specs.self) return false;
-    this.reconcile(id, spec, [...recorded, ...rivals.map((rival) => rival.spec)]);
+    this.reconcile(id, spec, [...recorded, ...siblings.map((sibling) => sibling.spec)]);
     return true;
   }
 
@@ -165,17 +165,17 @@ export class RunStates {
    * Combines the states that this node has seen of an agent that it hosts. Restarts the agent if its state changes.
    * Returns whether it wrote a spec.
    */
-  reconcile(id: AgentId, written: Spec, rivals: readonly Saved[]): boolean {
+  reconcile(id: AgentId, written: Spec, siblings: readonly Saved[]): boolean {
     const run = this.#parts.runOf(id);
     // The run's own fenced saves are no reason to restart it.
-    for (const other of rivals) {
+    for (const other of siblings) {
       if (run?.saved !== undefined && run.record?.includes(other) === true && !includes(run.saved, other))
         run.saved = supersede(...ranked(run.saved, other));
     }
-    const spec = { ...written, origin: originOf(written, rivals) };
+    const spec = { ...written, origin: originOf(written, siblings) };
     const current = run?.saved ?? spec;
     let saved = current;
-    for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
+    for (const other of [spec, ...siblings]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
     if (saved === current && includes(spec, current) && spec.origin === written.origin) return false;
     this.#continueWith(id, spec, saved);
     return true;
@@ -192,7 +192,7 @@ export class RunStates {
 
   /** Returns the state with which the agent continues, given one that `own` does not include. */
   #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
-    const merge = this.#parts.kinds.get(spec.kind)?.terms.merge;
+    const merge = this.#parts.kinds.get(spec.kind)?.config.merge;
     if (includes(other, own)) return supersede(other, own);
     // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
     const isStandIn = spec.aside !== undefined && this.#parts.runOf(id)?.record === undefined;
@@ -231,7 +231,7 @@ export class RunStates {
   /** Merges between two runs, since the saves of a busy agent would outdate every result. The next round tries again. */
   async #mergeStored(agent: AgentName, merge: Merge, other: Saved): Promise<void> {
     const { id } = agent;
-    const { states, runOf, lookAt } = this.#parts;
+    const { states, runOf, check } = this.#parts;
     const hosted = (): Spec | undefined => {
       const spec = this.#specs.newest(id)?.spec;
       return spec?.host === this.#specs.self && spec.ending === undefined && !includes(spec, other) ? spec : undefined;
@@ -249,7 +249,7 @@ export class RunStates {
     const publish = (saved: Saved): void => {
       const now = hosted();
       if (now !== undefined && isSameSave(now, spec)) this.#continueWith(id, now, saved);
-      lookAt(id);
+      check(id);
     };
     const merged = this.#merge(agent, merge, first.value, second.value);
     if (merged === undefined) return publish(kept);

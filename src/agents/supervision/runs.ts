@@ -19,26 +19,26 @@ import {
   type InstanceParts,
 } from '../instance.ts';
 import type { HostedKind } from '../kind-options.ts';
-import { includes } from '../states/lineage.ts';
+import { includes } from '../states/version-vector.ts';
 import { maxFailureBytes } from './entries.ts';
 import type { KnownAgent, KnownAgents, Run } from './known-agents.ts';
-import type { Placed } from './placer.ts';
+import type { PlacementRequest } from './placer.ts';
 import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
 export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf'> {
   readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
   readonly self: NodeId;
   /** Chooses a node for each agent, in order. */
-  readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
+  readonly place: (wanted: readonly PlacementRequest[]) => readonly (NodeId | undefined)[];
   /** Whether this node may run the agent beside those that run here. */
-  readonly hasRoom: (wanted: Placed) => boolean;
+  readonly hasRoom: (wanted: PlacementRequest) => boolean;
   /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;
   readonly onFailed: (failed: FailedAgent) => void;
   /** Reports the error if `work` rejects. */
-  readonly go: (id: AgentId, work: Promise<void>) => void;
+  readonly spawn: (id: AgentId, work: Promise<void>) => void;
 }
 
 /** A permanent agent that finishes sooner counts as failed, so that it cannot restart in a busy loop. Milliseconds. */
@@ -58,7 +58,7 @@ export class Runs {
   readonly states: RunStates;
   readonly #parts: RunsParts;
   readonly #self: NodeId;
-  readonly #specs: WrittenSpecs;
+  readonly #specs: SpecStore;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
   /** Agents start and end in this asynchronous context, and not in that of the call that triggered the supervisor. */
   readonly #context = new OwnContext();
@@ -78,9 +78,9 @@ export class Runs {
   }
 
   /** Unregisters an ended run, so that messages stop waiting here. */
-  letGo(id: AgentId): void {
+  unregister(id: AgentId): void {
     const run = this.#agents.get(id)?.leaving;
-    if (run !== undefined) this.#parts.go(id, run.instance.leave());
+    if (run !== undefined) this.#parts.spawn(id, run.instance.leave());
   }
 
   /** Moves agents to other nodes. Agents that fit nowhere else end only if `mustEnd`. */
@@ -116,7 +116,7 @@ export class Runs {
 
   /** Resolves when the run is unregistered. Unregisters it if no other node takes over in time. */
   async #gone({ instance }: Run): Promise<void> {
-    await within(this.#parts.clock, instance.kind.terms.startTimeoutMs + takeOverMs, instance.left);
+    await within(this.#parts.clock, instance.kind.config.startTimeoutMs + takeOverMs, instance.left);
     await instance.leave();
   }
 
@@ -128,9 +128,9 @@ export class Runs {
   start(agent: KnownAgent, spec: Spec): void {
     const { id } = agent;
     const kind = this.#kinds.get(spec.kind);
-    if (kind === undefined || this.#isResting(agent, spec)) return;
+    if (kind === undefined || this.#isBackingOff(agent, spec)) return;
     if (this.isLeaving) {
-      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The keeper missed the shutdown.
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The scheduler missed the shutdown.
       return;
     }
     const holder = this.#parts.registry.lookup(id);
@@ -140,11 +140,11 @@ export class Runs {
       return;
     }
     if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone })) {
-      // Another keeper placed a conflicting agent on this node at the same moment.
+      // Another scheduler placed a conflicting agent on this node at the same moment.
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
     }
-    const owner = this.#ownerOf(() => run, spec, kind.terms.consistency === 'strong');
+    const owner = this.#ownerOf(() => run, spec, kind.config.consistency === 'strong');
     const run: Run = {
       id,
       kind: spec.kind,
@@ -152,11 +152,11 @@ export class Runs {
       instance: new AgentInstance(id, kind, this.#parts, owner),
     };
     this.#agents.setRun(id, run);
-    this.#parts.go(id, this.#context.run(this.#start, this, run));
+    this.#parts.spawn(id, this.#context.run(this.#start, this, run));
   }
 
   #ownerOf(run: () => Run, spec: Spec, needsGrant: boolean): InstanceOwner {
-    const ended = (error: unknown): void => this.#parts.go(run().id, this.#ended(run(), error));
+    const ended = (error: unknown): void => this.#parts.spawn(run().id, this.#ended(run(), error));
     return {
       claim: claimStamp(spec),
       needsGrant,
@@ -191,7 +191,7 @@ export class Runs {
       const spec = this.#specs.ofRun(id, run.term);
       // This write confirms to other nodes that the host runs the agent.
       if (spec !== undefined) {
-        const isTemporary = this.#kinds.get(run.kind)?.terms.restart === 'temporary';
+        const isTemporary = this.#kinds.get(run.kind)?.config.restart === 'temporary';
         const error = spec.failures === 0 ? undefined : spec.error;
         this.#specs.write(id, spec, {
           hasBegun: true,
@@ -221,16 +221,16 @@ export class Runs {
   }
 
   /** Returns whether the agent is still in its backoff after a failure. */
-  #isResting(agent: KnownAgent, { term, failures }: Spec): boolean {
-    const { clock, lookAt } = this.#parts;
+  #isBackingOff(agent: KnownAgent, { term, failures }: Spec): boolean {
+    const { clock, check } = this.#parts;
     if (failures === 0) return false;
-    if (agent.rest?.term !== term) {
-      const restMs = backoffMs(failures);
-      agent.rest = { term, until: clock.now() + restMs };
-      clock.after(restMs, () => lookAt(agent.id));
+    if (agent.backoff?.term !== term) {
+      const waitMs = backoffMs(failures);
+      agent.backoff = { term, until: clock.now() + waitMs };
+      clock.after(waitMs, () => check(agent.id));
     }
-    if (clock.now() < agent.rest.until) return true;
-    agent.rest = undefined;
+    if (clock.now() < agent.backoff.until) return true;
+    agent.backoff = undefined;
     return false;
   }
 
@@ -248,13 +248,13 @@ export class Runs {
     if (this.get(id) === run) this.#agents.setRun(id, undefined);
     const spec = this.#specs.ofRun(id, run.term);
     if (spec !== undefined) this.#restart(run, spec, error);
-    this.#parts.lookAt(id);
+    this.#parts.check(id);
   }
 
   #restart({ id, instance: { ranMs } }: Run, spec: Spec, thrown: unknown): void {
     const kind = this.#kinds.get(spec.kind);
     if (kind === undefined) return;
-    const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.terms;
+    const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.config;
     const term = nextRun(spec.term);
     if (thrown === undefined && restart !== 'permanent') {
       this.#specs.end(id, 'done');
@@ -289,7 +289,7 @@ export class Runs {
     // It lost to another run of the same agent, whose spec may still be in flight.
     if (reason === 'conflict' && winner?.kind === record.kind) return;
     const why = reason === 'lease' ? grantEnded : new Error('Its id belongs to another registration.');
-    this.#parts.go(run.id, this.#ended(run, why));
+    this.#parts.spawn(run.id, this.#ended(run, why));
   }
 
   /** Ends the local run, because another run replaces it or the agent has ended. */
@@ -307,10 +307,10 @@ export class Runs {
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
     // A stand-in or a run that waits for a grant cannot take it.
-    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.consistency === 'strong';
+    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.config.consistency === 'strong';
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.instance.leave();
-    this.#parts.lookAt(id);
+    this.#parts.check(id);
     await run.instance.left;
     if (agent.leaving === run) agent.leaving = undefined;
   }

@@ -6,14 +6,14 @@
  *
  * Invariants: nodes with the same entries select the same spec of an id, in whatever order the entries arrived.
  * `term` rises whenever a new run replaces the current one. This order selects the run only. The lineage selects the
- * state (`lineage.ts`).
+ * state (`version-vector.ts`).
  */
 
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInline } from '../states/inline.ts';
-import { includes, maxStateBytes, type Saved } from '../states/lineage.ts';
+import { includes, maxStateBytes, type Saved } from '../states/version-vector.ts';
 
 /** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
 export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
@@ -81,16 +81,16 @@ export type WantedSpec = Pick<Spec, 'kind'> & Partial<Spec>;
 
 /**
  * A term has three parts. A start after the agent has ended begins a new life. Within a life, each change of host
- * begins a new place. Within a place, each restart adds one. So restarts on a cut-off node never outrank a takeover.
+ * begins a new range. On one host, each restart adds one. So restarts on a cut-off node never outrank a takeover.
  */
-const termsPerPlace = 2 ** 8;
+const termsPerHost = 2 ** 8;
 const termsPerLife = 2 ** 24;
-/** Returns the term of the next run in the same place. */
+/** Returns the term of the next run on the same host. */
 export const nextRun = (term: number): number => term + 1;
-/** Returns the first term of the next place. */
-export const nextPlace = (term: number): number => (Math.floor(term / termsPerPlace) + 1) * termsPerPlace;
+/** Returns the first term of the next host. */
+export const nextHostTerm = (term: number): number => (Math.floor(term / termsPerHost) + 1) * termsPerHost;
 /** Returns whether this is the first run since the agent came to its host. */
-export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerPlace === 0;
+export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerHost === 0;
 export const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
 
 /** Clears the fields that an ended agent does not need. */
@@ -197,22 +197,22 @@ function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
 }
 
 /** Returns whether `other` has a state that the current spec must still take into account. */
-export function isRival(other: Spec, current: Spec): boolean {
+export function isSibling(other: Spec, current: Spec): boolean {
   const isDropped = other.ending !== undefined && other.state === undefined && other.stored === undefined;
   if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
   // A forged state might not fit into the host's entry.
   return encodeInline(other.state ?? null).length <= maxStateBytes;
 }
 
-/** Further rivals are found when these have been resolved. */
-const maxRivals = 4;
+/** Further siblings are found when these have been resolved. */
+const maxSiblings = 4;
 
-/** Returns a few of the rivals, none of which includes another. */
-export function latestOf(rivals: readonly WrittenSpec[]): readonly WrittenSpec[] {
+/** Returns a few of the siblings, none of which includes another. */
+export function latestOf(siblings: readonly WrittenSpec[]): readonly WrittenSpec[] {
   let latest: readonly WrittenSpec[] = [];
-  for (const { author, spec } of rivals) {
+  for (const { author, spec } of siblings) {
     if (latest.some((other) => includes(other.spec, spec))) continue;
-    latest = [...latest.filter((other) => !includes(spec, other.spec)), { author, spec }].slice(0, maxRivals);
+    latest = [...latest.filter((other) => !includes(spec, other.spec)), { author, spec }].slice(0, maxSiblings);
   }
   return latest;
 }

@@ -14,18 +14,18 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Archive } from '../states/archive.ts';
 import { encodeInline } from '../states/inline.ts';
-import { isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
 import type { Records } from '../states/records.ts';
 import type { SavedStates } from '../states/saved-states.ts';
+import { isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/version-vector.ts';
 import { freshSpec, nextRun, type Spec } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
 export interface StateReplicatorParts {
   readonly clock: Clock;
-  readonly specs: WrittenSpecs;
+  readonly specs: SpecStore;
   readonly states: SavedStates;
   readonly records: Pick<Records, 'delete'>;
-  readonly lookAt: (id: AgentId) => void;
+  readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -40,7 +40,7 @@ const maxAsked = 4;
 
 export class StateReplicator {
   readonly #parts: StateReplicatorParts;
-  readonly #specs: WrittenSpecs;
+  readonly #specs: SpecStore;
   readonly #archive: Archive;
   readonly #due = new Set<AgentId>();
   readonly #working = new Set<AgentId>();
@@ -103,15 +103,15 @@ export class StateReplicator {
     return this.#working.has(id) || this.#due.has(id) || this.#unarchived(id).length > 0;
   }
 
-  /** Makes the saves of the archive rivals of the agent's spec. Returns false if the validators do not answer. */
+  /** Makes the saves of the archive siblings of the agent's spec. Returns false if the validators do not answer. */
   async consult(id: AgentId): Promise<boolean> {
     const saves = await this.#archive.read(id);
     const kind = this.#specs.newest(id)?.spec.kind;
-    const { states, lookAt } = this.#parts;
+    const { states, check } = this.#parts;
     const ofKind = saves?.flatMap((save) => (save.kind === kind ? [states.savedOf(save)] : [])) ?? [];
     if (ofKind.length > 0) {
       this.#specs.offer(id, ofKind);
-      lookAt(id);
+      check(id);
     }
     return saves !== undefined;
   }
@@ -127,10 +127,10 @@ export class StateReplicator {
       await this.#parts.records.delete(id);
       archived = await this.#readEnded(id);
     }
-    const { spec: former, rivals = [] } = this.#specs.newest(id) ?? {};
+    const { spec: former, siblings = [] } = this.#specs.newest(id) ?? {};
     const all = [
       ...(archived ?? []).map((save) => ({ ...this.#parts.states.savedOf(save), kind: save.kind })),
-      ...rivals.map((rival) => rival.spec),
+      ...siblings.map((sibling) => sibling.spec),
       ...(former === undefined ? [] : [former]),
     ];
     const kind = all.findLast(({ state, stored }) => state !== undefined || stored !== undefined)?.kind;
@@ -207,16 +207,16 @@ export class StateReplicator {
   #unarchived(id: AgentId): readonly Spec[] {
     const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
     if (own === undefined || newest === undefined) return [];
-    const { author, spec, rivals, isOwnNeeded } = newest;
+    const { author, spec, siblings, isOwnNeeded } = newest;
     const isAuthor = author === this.#specs.self;
     if (!isAuthor && !isOwnNeeded) return [];
     if (spec.ending === undefined) {
-      // A keeper leaves it to the host.
+      // A scheduler leaves it to the host.
       const isInCharge = isOwnNeeded || spec.host === this.#specs.self || spec.host === undefined;
       const isWanted = own.stored !== undefined || this.#archive.hasLargeBefore(id, own);
       return isInCharge && isWanted && !this.#archive.has(id, own) ? [own] : [];
     }
-    return [own, ...(isAuthor ? rivals.map((rival) => rival.spec) : [])].filter((each) => {
+    return [own, ...(isAuthor ? siblings.map((sibling) => sibling.spec) : [])].filter((each) => {
       const isMoot = each.state === undefined && each.stored === undefined && !this.#archive.exists;
       return !(isMoot || each.archivedAt === each.savedAt || this.#archive.has(id, each));
     });

@@ -28,8 +28,8 @@ export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | '
   readonly isClaimOfWake: (claimedAt: number) => boolean;
 }
 
-export type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
-export type Patience = Pick<StartOptions, 'signal' | 'timeoutMs'>;
+export type StartRequest = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
+export type WaitOptions = Pick<StartOptions, 'signal' | 'timeoutMs'>;
 export type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 
 const defaultTimeoutMs = 60_000;
@@ -46,7 +46,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     this.#placer = parts.placer;
   }
 
-  async start(kind: string, id: AgentId, options: StartOptions, wanted: Wanted): Promise<void> {
+  async start(kind: string, id: AgentId, options: StartOptions, wanted: StartRequest): Promise<void> {
     const { input } = options;
     if (!this.#mayStart(id)) await this.#until(id, () => this.#mayStart(id), options);
     const former = this.#want(kind, id, { input: input as Value, ...wanted });
@@ -83,7 +83,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     }
   }
 
-  async stop(id: AgentId, options: Patience): Promise<boolean> {
+  async stop(id: AgentId, options: WaitOptions): Promise<boolean> {
     if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
     if (!this.#supervisor.specs.end(id, 'stopped')) return false;
     await this.#until(id, () => this.#parts.registry.lookup(id) === undefined, options);
@@ -92,7 +92,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
   }
 
   /** Resolves when the last run of an agent that has ended can save no more. */
-  untilEnded(id: AgentId, options: Patience): Promise<void> {
+  untilEnded(id: AgentId, options: WaitOptions): Promise<void> {
     return this.#until(id, () => !this.#isEnding(id), options);
   }
 
@@ -162,7 +162,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     const lastTryAt = beganAt + (options?.timeoutMs ?? defaultTimeoutMs) - againMs;
     for (let misses = 0; ; misses++) {
       const waits = misses > 0 || !this.#mayStart(id);
-      if (waits) await this.#untilStartable(id, (rest() ?? {}) as Patience);
+      if (waits) await this.#untilStartable(id, (rest() ?? {}) as WaitOptions);
       // This node may have learnt of the kind only now.
       if (this.#parts.mayWake(id)) return send(copy, rest());
       this.#want(kind, id, {});
@@ -181,9 +181,9 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     }
   }
 
-  async #untilStartable(id: AgentId, patience: Patience): Promise<void> {
-    await this.#until(id, () => this.#mayStart(id), patience).catch((error: unknown) => {
-      if (patience.signal?.aborted === true) throw notDelivered(id, 'cancelled');
+  async #untilStartable(id: AgentId, wait: WaitOptions): Promise<void> {
+    await this.#until(id, () => this.#mayStart(id), wait).catch((error: unknown) => {
+      if (wait.signal?.aborted === true) throw notDelivered(id, 'cancelled');
       throw isQuorateError(error, 'TIMED_OUT') ? notBack(id, error) : error;
     });
   }
@@ -238,7 +238,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
   }
 
   /** Writes a spec for the agent, unless it is running. Returns the previous spec. Throws `ALREADY_REGISTERED`. */
-  #want(kind: string, id: AgentId, wanted: Wanted): Spec | undefined {
+  #want(kind: string, id: AgentId, wanted: StartRequest): Spec | undefined {
     const former = this.#supervisor.specs.newest(id)?.spec;
     const record = this.#parts.registry.lookup(id);
     // One that has woken gives way to a spec.
@@ -277,14 +277,14 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     return [...declared].flatMap(({ id, current }) => (current?.spec.kind === kind ? [id] : []));
   }
 
-  whenBack(id: AgentId, patience: Patience): Promise<void> {
+  whenBack(id: AgentId, wait: WaitOptions): Promise<void> {
     const isBack = (): boolean => {
       if (this.#parts.registry.lookup(id) !== undefined) return true;
       const spec = this.#supervisor.specs.newest(id)?.spec;
       if (spec?.ending === 'failed' || (spec?.ending === 'done' && !spec.hasWorked)) throw notRunning(id, spec);
       return this.#spec(id) === undefined;
     };
-    return this.#until(id, isBack, patience);
+    return this.#until(id, isBack, wait);
   }
 
   wake(id: AgentId): void {
@@ -313,7 +313,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
   }
 
   /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
-  #until(id: AgentId, test: () => boolean, { signal, timeoutMs = defaultTimeoutMs }: Patience): Promise<void> {
+  #until(id: AgentId, test: () => boolean, { signal, timeoutMs = defaultTimeoutMs }: WaitOptions): Promise<void> {
     return this.#supervisor.waiters.until(id, test, { signal, timeoutMs, late: () => this.#late(id, timeoutMs) });
   }
 

@@ -15,24 +15,24 @@ import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { HostedKind } from '../kind-options.ts';
-import { Comeback, type ComebackParts } from './comeback.ts';
 import { decide, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
-import { Endings } from './endings.ts';
 import { agentOfKey, isKindKey } from './entries.ts';
-import { Keeper, type KeeperParts } from './keeper.ts';
 import type { Current, KnownAgent } from './known-agents.ts';
 import { Pacer } from './pacer.ts';
+import { RestartRecovery, type RestartRecoveryParts } from './restart-recovery.ts';
+import { Retention } from './retention.ts';
 import { Runs, type RunsParts } from './runs.ts';
+import { Scheduler, type SchedulerParts } from './scheduler.ts';
 import { nextRun, type Spec, type WrittenSpec } from './spec.ts';
+import type { SpecStore } from './spec-store.ts';
 import { StateReplicator } from './state-replicator.ts';
 import { Waiters } from './waiters.ts';
-import type { WrittenSpecs } from './written-specs.ts';
 
 export interface SupervisorParts
-  extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'replicator'>,
-    Pick<KeeperParts, 'entries' | 'resumption' | 'isUnclear'>,
-    Pick<ComebackParts, 'former'> {
+  extends Omit<RunsParts, 'self' | 'kinds' | 'check' | 'spawn' | 'replicator'>,
+    Pick<SchedulerParts, 'entries' | 'resumption' | 'isUnclear'>,
+    Pick<RestartRecoveryParts, 'former'> {
   readonly hlc: HybridClock;
   readonly registry: RunsParts['registry'] & Pick<LocalRegistry, 'follow'>;
   /** The kinds that this node hosts, by name. The supervisor fills the map. */
@@ -49,17 +49,17 @@ const roundMs = 5_000;
 const longWaitMs = 10_000;
 
 export class Supervisor {
-  readonly specs: WrittenSpecs;
+  readonly specs: SpecStore;
   readonly replicator: StateReplicator;
   readonly waiters: Waiters;
   readonly #parts: SupervisorParts;
   readonly #self: NodeId;
   readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
-  readonly #endings: Endings;
-  readonly #keeper: Keeper;
+  readonly #retention: Retention;
+  readonly #scheduler: Scheduler;
   readonly #pacer: Pacer;
-  readonly #comeback: Comeback;
+  readonly #recovery: RestartRecovery;
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
@@ -75,23 +75,29 @@ export class Supervisor {
     this.#kinds = kinds;
     this.#self = entries.self;
     this.specs = specs;
-    this.#pacer = new Pacer(clock, { round: () => this.#beginRound(), batch: () => this.#lookAtDirty() });
-    const lookAt = (id: AgentId): void => {
+    this.#pacer = new Pacer(clock, { round: () => this.#beginRound(), batch: () => this.#checkDirty() });
+    const check = (id: AgentId): void => {
       this.#dirty.add(id);
       this.#look();
     };
-    const lookAgain = (): void => this.#lookAgain();
-    const replicator = new StateReplicator({ ...parts, lookAt });
-    const runs = new Runs({ ...parts, self: this.#self, replicator, lookAt, go: (id, work) => this.#go(id, work) });
-    const endings = new Endings({ ...parts, replicator, letGo: (id) => runs.letGo(id) });
-    const declarations = new Declarations({ ...parts, lookAgain });
+    const checkAgain = (): void => this.#checkAgain();
+    const replicator = new StateReplicator({ ...parts, check });
+    const runs = new Runs({
+      ...parts,
+      self: this.#self,
+      replicator,
+      check,
+      spawn: (id, work) => this.#spawn(id, work),
+    });
+    const retention = new Retention({ ...parts, replicator, unregister: (id) => runs.unregister(id) });
+    const declarations = new Declarations({ ...parts, checkAgain });
     this.replicator = replicator;
     this.waiters = new Waiters(clock);
     this.#runs = runs;
-    this.#endings = endings;
+    this.#retention = retention;
     this.#declarations = declarations;
-    this.#keeper = new Keeper({ ...parts, runs, endings, declarations, lookAgain });
-    this.#comeback = new Comeback({ ...parts, endings, lookAgain, guard: (id, act) => this.#guard(id, act) });
+    this.#scheduler = new Scheduler({ ...parts, runs, retention, declarations, checkAgain });
+    this.#recovery = new RestartRecovery({ ...parts, retention, checkAgain, guard: (id, act) => this.#guard(id, act) });
     // Callers may wait for agents of other nodes until the registry stops.
     entries.onAnyKey((key) => this.#onKey(key));
     parts.registry.follow(
@@ -99,22 +105,22 @@ export class Supervisor {
       () => this.waiters.stop(),
     );
     resumption.onCurrent(() => {
-      this.lookAtAll();
+      this.checkAll();
       this.waiters.wakeAll();
     });
     this.#unsubscribe = [
-      entries.onNodes(() => this.#keeper.onNodes()),
-      entries.onNodes(lookAgain),
+      entries.onNodes(() => this.#scheduler.onNodes()),
+      entries.onNodes(checkAgain),
       every(clock, roundMs, () => this.#nextRound()),
-      parts.states.archive.onChange(() => this.lookAtAll()),
+      parts.states.archive.onChange(() => this.checkAll()),
     ];
-    this.#comeback.begin();
+    this.#recovery.begin();
   }
 
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const part of [this.#comeback, this.replicator, this.#pacer]) part.stop();
+    for (const part of [this.#recovery, this.replicator, this.#pacer]) part.stop();
   }
 
   /** Returns the agents that have been unable to start for a while. */
@@ -133,7 +139,7 @@ export class Supervisor {
   /** Lets the agents whose states are out of reach go on without them. */
   giveUpStates(): void {
     for (const { id, current } of [...this.specs.agents.unsettled]) {
-      if (current?.spec.isWaiting === true) this.#go(id, this.replicator.giveUpState(id));
+      if (current?.spec.isWaiting === true) this.#spawn(id, this.replicator.giveUpState(id));
     }
   }
 
@@ -141,7 +147,7 @@ export class Supervisor {
 
   /** Throws `ALREADY_EXISTS`. */
   define(kind: HostedKind): void {
-    const { name } = kind.terms;
+    const { name } = kind.config;
     if (this.#kinds.has(name)) {
       const text = `This node hosts the kind '${name}' already. Dispose of the first definition, or choose another name.`;
       throw new QuorateError('ALREADY_EXISTS', text, { kind: name });
@@ -149,12 +155,12 @@ export class Supervisor {
     this.#offer(kind, this.#runs.isLeaving);
     this.#kinds.set(name, kind);
     void this.#parts.states.archive.follow();
-    this.lookAtAll();
+    this.checkAll();
   }
 
   /** Moves the agents of the kind to other nodes, and stops hosting it. */
   async undefine(kind: HostedKind): Promise<void> {
-    const { name } = kind.terms;
+    const { name } = kind.config;
     if (this.#kinds.get(name) !== kind) return;
     this.#offer(kind, true);
     await this.#runs.clear((run) => run.kind === name, true);
@@ -169,32 +175,34 @@ export class Supervisor {
     await this.#runs.clear(() => true, mustEnd);
   }
 
-  #offer({ terms: { name, rules, metadata, sleep } }: HostedKind, isLeaving: boolean): void {
+  #offer({ config: { name, rules, metadata, sleep } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
     this.specs.hosts.offer(name, { ...sleep, rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
   }
 
   // Checks.
 
-  lookAtAll(): void {
+  checkAll(): void {
     this.#isAllDue = true;
-    this.#lookAgain();
+    this.#checkAgain();
   }
 
   #nextRound(): void {
-    this.#lookAgain();
+    this.#checkAgain();
     if (!this.#parts.resumption.isCurrent) return;
-    this.#endings.trim();
+    this.#retention.trim();
     this.replicator.sweep();
   }
 
   /** Until this node is current, a round would check nothing, and only delay the first real one. */
-  #lookAgain(): void {
+  #checkAgain(): void {
     if (this.#parts.resumption.isCurrent) this.#pacer.round();
   }
 
   #beginRound(): void {
-    this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
+    this.#guard('of all kinds', () =>
+      this.#declarations.reconcile([...this.#kinds.values()].map(({ config }) => config)),
+    );
     const { agents } = this.specs;
     // A value outside the feeds may need more copies, as when the quorum is lost.
     const due = this.#isAllDue ? agents.all() : [...agents.unsettled, ...agents.ended, ...agents.referring];
@@ -208,8 +216,8 @@ export class Supervisor {
     if (id !== undefined && !this.#hasStopped) this.#onSpec(id);
     if (id !== undefined) this.waiters.wake(id);
     if (!isKindKey(key) || this.#hasStopped) return;
-    this.#keeper.restartTurns();
-    this.lookAtAll();
+    this.#scheduler.restartTurns();
+    this.checkAll();
   }
 
   #onSpec(id: AgentId): void {
@@ -234,19 +242,19 @@ export class Supervisor {
   }
 
   /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
-  #lookAtDirty(): void {
+  #checkDirty(): void {
     const ids = [...this.#dirty];
     this.#dirty.clear();
-    const homeless: KnownAgent[] = [];
+    const unassigned: KnownAgent[] = [];
     for (const id of ids) {
       this.#guard(id, () => {
         const newest = this.specs.newest(id);
         const agent = this.specs.agents.get(id);
-        if (newest && agent && this.#lookAt(agent, newest) === 'place') homeless.push(agent);
+        if (newest && agent && this.#check(agent, newest) === 'place') unassigned.push(agent);
       });
     }
-    if (homeless.length > 0)
-      this.#guard(`${homeless[0]?.id} and ${homeless.length - 1} others`, () => this.#keeper.place(homeless));
+    if (unassigned.length > 0)
+      this.#guard(`${unassigned[0]?.id} and ${unassigned.length - 1} others`, () => this.#scheduler.place(unassigned));
   }
 
   /** Reports errors instead of throwing. A write that failed because the feed is full is retried in the next round. */
@@ -259,22 +267,22 @@ export class Supervisor {
   }
 
   /** Like `#guard`, for asynchronous work. */
-  #go(id: AgentId, work: Promise<void>): void {
+  #spawn(id: AgentId, work: Promise<void>): void {
     work.catch((error: unknown) => this.#parts.onError(error, `supervision of agent ${id}`));
   }
 
-  #lookAt(agent: KnownAgent, newest: Current): Step {
+  #check(agent: KnownAgent, newest: Current): Step {
     const { id, run } = agent;
     const { spec } = newest;
     const isHosted = this.#isHosted(id, newest);
     this.specs.agents.unsettle(id);
     this.replicator.look(id);
     this.#noteWaiting(agent, spec, isHosted);
-    if (this.#comeback.awaits(agent, newest, isHosted)) return 'none';
+    if (this.#recovery.awaits(agent, newest, isHosted)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.
-    if (agent.leaving && this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
+    if (agent.leaving && this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.unregister(id);
     const isWritten = this.specs.isWritten(id, newest);
-    if (isHosted || (spec.ending !== undefined && isWritten)) agent.homeless = undefined;
+    if (isHosted || (spec.ending !== undefined && isWritten)) agent.unassigned = undefined;
     const isOrphan = spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined;
     const step = decide({
       self: this.#self,
@@ -284,7 +292,7 @@ export class Supervisor {
       isOwnObsolete: this.specs.own(id) !== undefined && !newest.isOwnNeeded,
       running: run?.term,
       isOrphan,
-      isKeeper: () => this.#keeper.isOwnTurn(agent, spec),
+      isScheduler: () => this.#scheduler.isOwnTurn(agent, spec),
       isLeftAlone: () => this.#parts.isSmallerSide() || (spec.isDeclared && this.specs.isAway(spec)),
     });
     const isHere = spec.host === this.#self && (step === 'run' || step === 'none') && spec.ending === undefined;
@@ -293,7 +301,7 @@ export class Supervisor {
     if (isHere && this.#prepare(agent, newest)) return step;
     this.#take(step, agent, newest);
     if (step !== 'none' || !isHosted) return step;
-    if (!isHere) this.specs.publishRival(id, newest);
+    if (!isHere) this.specs.publishSibling(id, newest);
     if (!isOrphan && this.#isUndisturbed(agent, newest)) this.specs.agents.unsettled.delete(agent);
     return step;
   }
@@ -302,12 +310,12 @@ export class Supervisor {
     const { id, run } = agent;
     const { spec } = newest;
     if (step === 'run') this.#runs.start(agent, spec);
-    else if (step === 'yield') this.#go(id, this.#runs.yield(agent, spec));
-    else if (step === 'move') this.#go(id, this.#runs.move(id, spec.next));
+    else if (step === 'yield') this.#spawn(id, this.#runs.yield(agent, spec));
+    else if (step === 'move') this.#spawn(id, this.#runs.move(id, spec.next));
     else if (step === 'end') this.specs.end(id, 'unwanted');
-    else if (step === 'keep') this.#endings.keep(agent, newest);
+    else if (step === 'keep') this.#retention.keep(agent, newest);
     else if (step === 'forget') this.specs.delete(id);
-    else if (step === 'none' && spec.ending !== undefined) this.#endings.look(agent, newest);
+    else if (step === 'none' && spec.ending !== undefined) this.#retention.look(agent, newest);
     else if (step === 'none' && run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
       // The run lost its id to another run, which has since disappeared.
       this.specs.write(id, spec, { term: nextRun(spec.term) });
@@ -315,8 +323,8 @@ export class Supervisor {
   }
 
   /** Returns whether a hosted agent needs no check until one of its specs, its registration or its kind changes. */
-  #isUndisturbed({ id, run, waitingSince, ignoredBorn }: KnownAgent, { spec, rivals }: Current): boolean {
-    const isPending = (waitingSince ?? ignoredBorn ?? spec.aside ?? run?.lostAt) !== undefined || rivals.length > 0;
+  #isUndisturbed({ id, run, waitingSince, ignoredBorn }: KnownAgent, { spec, siblings }: Current): boolean {
+    const isPending = (waitingSince ?? ignoredBorn ?? spec.aside ?? run?.lostAt) !== undefined || siblings.length > 0;
     return !isPending && this.#parts.registry.lookup(id)?.node === spec.host && !this.replicator.isBusyWith(id);
   }
 
@@ -327,9 +335,9 @@ export class Supervisor {
   }
 
   /** Updates the term or the state of an agent that this node hosts, if necessary. Returns whether it wrote a spec. */
-  #prepare(agent: KnownAgent, { spec, rivals }: Current): boolean {
+  #prepare(agent: KnownAgent, { spec, siblings }: Current): boolean {
     const { id } = agent;
-    const saves = rivals.map((rival) => rival.spec);
+    const saves = siblings.map((sibling) => sibling.spec);
     if (spec.hasBegun && agent.run === undefined) {
       // That run is over, as after a restart of this node. The new term shows other nodes that this is a new one.
       this.specs.write(id, spec, { term: nextRun(spec.term) });

@@ -47,7 +47,7 @@ const schema = v.strictObject({
   ),
   requestsPerSecond: v.optional(numberFrom(1e-6, 1e9)),
 });
-type Terms = ReturnType<typeof checkOptions<(typeof schema)['entries']>>;
+type TeamConfig = ReturnType<typeof checkOptions<(typeof schema)['entries']>>;
 
 /** How long a team may take until all its members run. Milliseconds. */
 const assemblyMs = 120_000;
@@ -57,11 +57,11 @@ export async function makeTeam<Reply>(
   name: string,
   options: TeamOptions<Reply>,
 ): Promise<Team<Reply>> {
-  const terms = checkOptions('team', schema, { ...options, name });
+  const config = checkOptions('team', schema, { ...options, name });
   const id = `team/${name}`;
-  const members = new Members(tools, terms);
-  const { answer } = terms as unknown as Required<TeamOptions<Reply>>;
-  const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(terms.roles))) });
+  const members = new Members(tools, config);
+  const { answer } = config as unknown as Required<TeamOptions<Reply>>;
+  const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(config.roles))) });
   let limiter: RateLimiter | undefined;
   const askAll = async (message: unknown, given: AskAllOptions = {}): Promise<Answers<Reply>> => {
     const { role, ...asked } = copyOptions(given);
@@ -98,7 +98,7 @@ export async function makeTeam<Reply>(
     members[Symbol.dispose]();
     limiter?.[Symbol.dispose]();
   };
-  const { requestsPerSecond } = terms;
+  const { requestsPerSecond } = config;
   try {
     if (requestsPerSecond !== undefined) limiter = tools.infrastructure.rateLimiter({ id, requestsPerSecond });
     await tools.startHere(kind.name, { id, timeoutMs: assemblyMs });
@@ -114,7 +114,7 @@ export async function makeTeam<Reply>(
 /** Which agents have which role. */
 class Members implements Disposable {
   readonly #tools: TeamTools;
-  readonly #terms: Terms;
+  readonly #config: TeamConfig;
   readonly #byRole = new Map<string, readonly AgentId[]>();
   readonly #started = new Set<AgentId>();
   readonly #breakers = new Map<AgentId, Disposable>();
@@ -122,9 +122,9 @@ class Members implements Disposable {
   // Set by `assemble`.
   #start!: AgentContext['startChild'];
 
-  constructor(tools: TeamTools, terms: Terms) {
+  constructor(tools: TeamTools, config: TeamConfig) {
     this.#tools = tools;
-    this.#terms = terms;
+    this.#config = config;
   }
 
   async assemble(start: AgentContext['startChild']): Promise<void> {
@@ -134,14 +134,14 @@ class Members implements Disposable {
 
   /** Replaces lost members, and returns all members by role. */
   async all(): Promise<Readonly<Record<string, readonly AgentId[]>>> {
-    if (this.#hasEnded) throw new QuorateError('STOPPED', `The team '${this.#terms.name}' has ended. Make a new one.`);
-    const roles = Object.keys(this.#terms.roles);
+    if (this.#hasEnded) throw new QuorateError('STOPPED', `The team '${this.#config.name}' has ended. Make a new one.`);
+    const roles = Object.keys(this.#config.roles);
     const filled = await Promise.all(roles.map((name) => this.#fill(name)));
     return Object.fromEntries(roles.map((name, index) => [name, filled[index] ?? []]));
   }
 
   async #fill(name: string): Promise<readonly AgentId[]> {
-    const { count, find, kind } = this.#terms.roles[name] as Required<TeamRole>;
+    const { count, find, kind } = this.#config.roles[name] as Required<TeamRole>;
     const { registry, agents } = this.#tools;
     // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
     const ended = new Set(
@@ -156,14 +156,14 @@ class Members implements Disposable {
       ids.push(found.id);
     }
     if (kind === undefined && ids.length < count) {
-      const message = `The team '${this.#terms.name}' has ${ids.length} of ${count} agents for the role '${name}', and no other matches. Start some, or give the role a kind.`;
+      const message = `The team '${this.#config.name}' has ${ids.length} of ${count} agents for the role '${name}', and no other matches. Start some, or give the role a kind.`;
       throw new QuorateError('NO_MATCH', message, { role: name, found: ids.length, count });
     }
     // Before anything is awaited, so that no other role takes them.
     this.#byRole.set(name, ids);
     const missing: AgentId[] = [];
     for (let number = 1; ids.length + missing.length < count; number++) {
-      const id = `${this.#terms.name}/${name}-${number}`;
+      const id = `${this.#config.name}/${name}-${number}`;
       if (!ids.includes(id) && !ended.has(id)) missing.push(id);
     }
     await Promise.all(missing.map((id) => this.#startOne(kind, id)));
@@ -186,7 +186,7 @@ class Members implements Disposable {
 
   #protect(agent: AgentId): void {
     if (this.#breakers.has(agent)) return;
-    const { breaker, name } = this.#terms;
+    const { breaker, name } = this.#config;
     const id = `team/${name}/${agent}`;
     this.#breakers.set(agent, this.#tools.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
   }

@@ -46,7 +46,7 @@ export function agentsOver<Custom>(
     messaging,
     features: {
       membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
-      belongings: [parts.alarms.belongings, parts.streams.belongings],
+      resources: [parts.alarms.resources, parts.streams.resources],
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });

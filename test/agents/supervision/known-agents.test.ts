@@ -8,7 +8,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 const author = 'a' as NodeId;
 
 function select(agents: KnownAgents, id: string, wanted: WantedSpec, isPublished = true): void {
-  const current = { author, spec: freshSpec(undefined, wanted, 1), rivals: [], isOwnNeeded: false, references: [] };
+  const current = { author, spec: freshSpec(undefined, wanted, 1), siblings: [], isOwnNeeded: false, references: [] };
   agents.select(id, { current }, isPublished);
 }
 

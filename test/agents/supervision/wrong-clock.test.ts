@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { shortReference } from '../../../src/agents/states/own-store.ts';
 import type { Spec } from '../../../src/agents/supervision/spec.ts';
-import { WrittenSpecs } from '../../../src/agents/supervision/written-specs.ts';
+import { SpecStore } from '../../../src/agents/supervision/spec-store.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import type { FormerFeed } from '../../../src/crdt/feeds/feed-file.ts';
@@ -13,7 +13,7 @@ const year = 365 * 86_400_000;
 function node(now: number, self = createIdentity().id) {
   const clock = { now, wallNow: () => clock.now };
   const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
-  const specs = new WrittenSpecs(entries, clock, new HybridClock(clock.wallNow), shortReference);
+  const specs = new SpecStore(entries, clock, new HybridClock(clock.wallNow), shortReference);
   return { self, clock, entries, specs };
 }
 type Node = ReturnType<typeof node>;
@@ -82,5 +82,5 @@ it('a node in 1970 that starts an existing agent again gets its saved state', ()
   host.specs.write('ada', spec, host.specs.nextSave('ada', spec, spec, 2));
   show(reader, host);
   reader.specs.create('ada', undefined, { kind: 'counter', host: reader.self });
-  expect(reader.specs.newest('ada')?.rivals.map((rival) => rival.spec.state)).toEqual([2]);
+  expect(reader.specs.newest('ada')?.siblings.map((sibling) => sibling.spec.state)).toEqual([2]);
 });

@@ -6,7 +6,7 @@
  * With `isStored`, many states are padded beyond what a spec holds, and the specs of ended agents leave the feeds early.
  */
 import { expect, it, vi } from 'vitest';
-import { Endings } from '../../../src/agents/supervision/endings.ts';
+import { Retention } from '../../../src/agents/supervision/retention.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
@@ -297,8 +297,8 @@ it.each(seeds(2))('seed %i: each agent ends with one run, and with the state tha
 
 it.each(seeds(3))('seed %i: so it does with large states, and with endings that leave the feeds', async (seed) => {
   // The hour for which an ending is kept passes in two seconds.
-  const { isOld } = Endings.prototype;
-  using _ = vi.spyOn(Endings.prototype, 'isOld').mockImplementation(function (this: Endings, spec) {
+  const { isOld } = Retention.prototype;
+  using _ = vi.spyOn(Retention.prototype, 'isOld').mockImplementation(function (this: Retention, spec) {
     return isOld.call(this, { ...spec, at: spec.at - (spec.ending === undefined ? 0 : msToStamp(3_598_000)) });
   });
   await check(seed, true);

@@ -1,6 +1,6 @@
 /** A member that writes the entries of agents by hand. */
 import { expect, it, vi } from 'vitest';
-import { WrittenSpecs } from '../../../src/agents/supervision/written-specs.ts';
+import { SpecStore } from '../../../src/agents/supervision/spec-store.ts';
 import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { CallContext, Mesh } from '../../../src/index.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
@@ -23,7 +23,7 @@ it.each(['avoid a node', 'name their host'])('the work for agents that %s is not
   const { entries, at } = await prepare(host, liar);
   const spec = sort === 'avoid a node' ? { host: liar.id, avoid: [liar.id] } : { host: host.id };
   const count = 300;
-  using newest = vi.spyOn(WrittenSpecs.prototype, 'newest');
+  using newest = vi.spyOn(SpecStore.prototype, 'newest');
   for (let n = 0; n < count; n++) entries.set(`agent ${n}`, { kind: 'account', at, born: at, term: 256, ...spec });
   await mesh.advance(1_000);
   expect(host.registry.count({ kind: 'account' })).toBe(count + 1);

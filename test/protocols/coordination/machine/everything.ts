@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { createReducers } from '../../../../src/agents/reducers.ts';
 import type { Due } from '../../../../src/agents/schedules/commands.ts';
-import { fencedAfter } from '../../../../src/agents/states/lineage.ts';
+import { fencedAfter } from '../../../../src/agents/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';

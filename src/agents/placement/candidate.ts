@@ -14,7 +14,7 @@ import { byId, Residents } from './residents.ts';
 const measurable = new Set(['cpu', 'memoryMB']);
 
 /** A node during placement: its free resources and its agents. */
-export class Place implements PlacementCandidate {
+export class Candidate implements PlacementCandidate {
   readonly node: HostNode;
   readonly free: Map<string, number>;
   readonly #residents = new Residents();
@@ -22,7 +22,7 @@ export class Place implements PlacementCandidate {
   readonly #hosts: ReadonlySet<string>;
   readonly #kinds = new Map<string, number>();
   /** Id or kind → the agents here that must be apart from it. */
-  readonly #wary = new Map<string, Set<AgentId>>();
+  readonly #antiAffinity = new Map<string, Set<AgentId>>();
 
   constructor(node: HostNode) {
     this.node = node;
@@ -58,14 +58,15 @@ export class Place implements PlacementCandidate {
   /** `one` names the agents in a refusal. */
   #count({ kind, apart = [] }: Pick<SupervisedAgent, 'kind' | 'apart'>, count: number, one: AgentId): void {
     this.#kinds.set(kind, this.ofKind(kind) + count);
-    for (const name of apart) this.#wary.set(name, (this.#wary.get(name) ?? new Set<AgentId>()).add(one));
+    for (const name of apart)
+      this.#antiAffinity.set(name, (this.#antiAffinity.get(name) ?? new Set<AgentId>()).add(one));
   }
 
   /** Removes an agent that `add` added. Its resources stay reserved: it may still run when the next agent starts. */
   remove(agent: SupervisedAgent): void {
     this.#residents.single.delete(agent.id);
     this.#kinds.set(agent.kind, this.ofKind(agent.kind) - 1);
-    for (const name of agent.apart ?? []) this.#wary.get(name)?.delete(agent.id);
+    for (const name of agent.apart ?? []) this.#antiAffinity.get(name)?.delete(agent.id);
   }
 
   /** Reserves the resources of `count` agents. The node's measurements already include `measured` of them. */
@@ -98,8 +99,8 @@ export class Place implements PlacementCandidate {
   }
 
   #clash({ id, kind, apart }: SupervisedAgent): string | undefined {
-    const waryOf = (name: string): AgentId | undefined => this.#wary.get(name)?.values().next().value;
-    return apart?.find((one) => this.runs(one)) ?? waryOf(id) ?? waryOf(kind);
+    const repelledBy = (name: string): AgentId | undefined => this.#antiAffinity.get(name)?.values().next().value;
+    return apart?.find((one) => this.runs(one)) ?? repelledBy(id) ?? repelledBy(kind);
   }
 
   #lack({ requires, node }: SupervisedAgent): Refusal | undefined {
@@ -116,18 +117,18 @@ export class Place implements PlacementCandidate {
 }
 
 /** Returns the nodes, ordered by id, with their agents. Agents in `moving` only reserve their resources. */
-export function placesOf(
+export function candidatesOf(
   { nodes, agents, groups = [] }: PlacementView,
   moving: ReadonlySet<AgentId> = new Set(),
-): Place[] {
-  const places = new Map(nodes.map((node) => [node.id, new Place(node)]));
+): Candidate[] {
+  const candidates = new Map(nodes.map((node) => [node.id, new Candidate(node)]));
   for (const agent of agents.toSorted(byId)) {
-    const place = agent.node === undefined ? undefined : places.get(agent.node);
-    place?.take(agent, 1, place.node.measured === true && agent.starting !== true ? 1 : 0);
-    if (!moving.has(agent.id)) place?.add(agent);
+    const candidate = agent.node === undefined ? undefined : candidates.get(agent.node);
+    candidate?.take(agent, 1, candidate.node.measured === true && agent.starting !== true ? 1 : 0);
+    if (!moving.has(agent.id)) candidate?.add(agent);
   }
-  for (const group of groups) places.get(group.node)?.addGroup(group, moving);
-  return [...places.values()].sort((a, b) => byId(a.node, b.node));
+  for (const group of groups) candidates.get(group.node)?.addGroup(group, moving);
+  return [...candidates.values()].sort((a, b) => byId(a.node, b.node));
 }
 
 /** Removes floating-point error, so that three times 0.1 fits into 0.3. */

@@ -9,7 +9,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { encodeInline } from '../states/inline.ts';
-import { isSameSave } from '../states/lineage.ts';
+import { isSameSave } from '../states/version-vector.ts';
 import type { Spec } from './spec.ts';
 
 /** Keeps an encoded value on this node's disk, and returns its reference. */
@@ -22,7 +22,7 @@ export const tinyBytes = 128;
 /** A save stays in its spec at least this long, so that other nodes receive it. Milliseconds. */
 const freshMs = 1_000;
 
-export class FeedRoom {
+export class FeedSpace {
   readonly #entries: SharedEntries;
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #shrink: (id: AgentId) => void;

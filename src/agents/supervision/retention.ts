@@ -8,16 +8,16 @@ import type { AgentId } from '../../base/value.ts';
 import type { KnownAgent } from './known-agents.ts';
 import type { Resumption } from './resumption.ts';
 import type { Spec, WrittenSpec } from './spec.ts';
+import type { SpecStore } from './spec-store.ts';
 import type { StateReplicator } from './state-replicator.ts';
-import type { WrittenSpecs } from './written-specs.ts';
 
-export interface EndingsParts {
+export interface RetentionParts {
   readonly clock: Clock;
-  readonly specs: WrittenSpecs;
+  readonly specs: SpecStore;
   readonly replicator: StateReplicator;
   readonly resumption: Resumption;
   /** Unregisters the last run of an ended agent. */
-  readonly letGo: (id: AgentId) => void;
+  readonly unregister: (id: AgentId) => void;
 }
 
 /** As long as a removed node is remembered. Milliseconds. */
@@ -27,11 +27,11 @@ export const maxEndings = 1_000;
 /** An ending stays at least this long after it was archived, so that all live nodes see that. Milliseconds. */
 const spreadMs = 10_000;
 
-export class Endings {
-  readonly #parts: EndingsParts;
-  readonly #specs: WrittenSpecs;
+export class Retention {
+  readonly #parts: RetentionParts;
+  readonly #specs: SpecStore;
 
-  constructor(parts: EndingsParts) {
+  constructor(parts: RetentionParts) {
     this.#parts = parts;
     this.#specs = parts.specs;
   }
@@ -41,8 +41,8 @@ export class Endings {
   }
 
   /** Returns whether no node needs to publish this spec any more. */
-  isSpent(id: AgentId, spec: Spec): boolean {
-    return spec.ending !== undefined && this.isOld(spec) && !isAskedFor(spec) && this.#parts.replicator.isSafe(id);
+  isExpired(id: AgentId, spec: Spec): boolean {
+    return spec.ending !== undefined && this.isOld(spec) && !isStillDeclared(spec) && this.#parts.replicator.isSafe(id);
   }
 
   /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
@@ -51,7 +51,7 @@ export class Endings {
     const { spec } = newest;
     const hasExpired = this.isOld(spec) || this.#isWithdrawn(id, newest);
     // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
-    if (hasExpired && (isAskedFor(spec) || this.#specs.isPublishedWithoutEnding(id))) this.#specs.write(id, spec);
+    if (hasExpired && (isStillDeclared(spec) || this.#specs.isPublishedWithoutEnding(id))) this.#specs.write(id, spec);
     else if (hasExpired && this.#parts.replicator.isSafe(id)) this.look(agent, newest);
     else this.#specs.adopt(id, spec);
   }
@@ -60,7 +60,7 @@ export class Endings {
   look(agent: KnownAgent, newest: WrittenSpec): void {
     const { id, ending: known } = agent;
     const { spec } = newest;
-    this.#parts.letGo(id);
+    this.#parts.unregister(id);
     const now = this.#parts.clock.now();
     const seenAt = known?.at === spec.at ? known.seenAt : now;
     const changedAt = known?.at === spec.at && known.archivedAt === spec.archivedAt ? known.changedAt : now;
@@ -95,9 +95,9 @@ export class Endings {
   }
 
   #forget(id: AgentId, spec: Spec): void {
-    if (!isAskedFor(spec) && this.#parts.replicator.isSafe(id)) this.#specs.forget(id);
+    if (!isStillDeclared(spec) && this.#parts.replicator.isSafe(id)) this.#specs.forget(id);
   }
 }
 
 /** Returns whether an ended agent is still declared, and so would start again if it were forgotten. */
-const isAskedFor = ({ isDeclared, ending }: Spec): boolean => isDeclared && ending !== 'unwanted';
+const isStillDeclared = ({ isDeclared, ending }: Spec): boolean => isDeclared && ending !== 'unwanted';

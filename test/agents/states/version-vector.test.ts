@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/states/lineage.ts';
+import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/states/version-vector.ts';
 import { readSpec } from '../../../src/agents/supervision/entries.ts';
-import { isRival, type Spec } from '../../../src/agents/supervision/spec.ts';
+import { isSibling, type Spec } from '../../../src/agents/supervision/spec.ts';
 import type { Value } from '../../../src/base/value.ts';
 
 const nothing: Saved = { state: undefined, savedAt: 0, lineage: undefined };
@@ -51,7 +51,7 @@ it('the save of a stand-in outranks its ancestors, but not a later save of the r
 
 it('keeps the states of a build without lineages, and orders them by their timestamps', () => {
   const [older, newer] = [5, 6].map((savedAt) => read({ state: savedAt, savedAt })) as [Spec, Spec];
-  expect([newer.state, isRival(newer, older), isRival(older, newer)]).toEqual([6, true, false]);
+  expect([newer.state, isSibling(newer, older), isSibling(older, newer)]).toEqual([6, true, false]);
   expect([includes(save(newer, 1), older), includes(save(older, 1), newer)]).toEqual([true, false]);
 });
 
@@ -65,5 +65,5 @@ it('rejects a lineage that is too long or too far ahead, and ignores a state tha
   expect(read({ lineage: seen(16, 100) }, 100)).toBeDefined();
   expect(read({ lineage: seen(17, 100) }, 100)).toBeUndefined();
   expect(read({ lineage: seen(1, 101) }, 100)).toBeUndefined();
-  expect(isRival(read({ savedAt: 1, state: 'x'.repeat(20_000) }) as Spec, read({}) as Spec)).toBe(false);
+  expect(isSibling(read({ savedAt: 1, state: 'x'.repeat(20_000) }) as Spec, read({}) as Spec)).toBe(false);
 });

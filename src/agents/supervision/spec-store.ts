@@ -7,20 +7,20 @@ import { type HybridClock, msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { descend, includes, isSameSave, maxStateBytes, type Saved, savedOf } from '../states/lineage.ts';
+import { descend, includes, isSameSave, maxStateBytes, type Saved, savedOf } from '../states/version-vector.ts';
 import { agentOfKey, parseOnce, readSpec, specEntry, specKey } from './entries.ts';
-import { bytesOf, FeedRoom, hasShrunk, type KeepValue, shrunk, tinyBytes } from './feed-room.ts';
+import { bytesOf, FeedSpace, hasShrunk, type KeepValue, shrunk, tinyBytes } from './feed-space.ts';
 import { KindHosts } from './kind-hosts.ts';
 import { type Current, KnownAgents } from './known-agents.ts';
 import {
   type Ending,
   freshSpec,
   isPlaced,
-  isRival,
+  isSibling,
   latestOf,
   lifeOf,
   newestOf,
-  nextPlace,
+  nextHostTerm,
   nextRun,
   ofLatestAgent,
   over,
@@ -33,7 +33,7 @@ import {
 /** Another node's spec is ignored while its `born` is further in the future than this. Milliseconds. */
 const furthestAheadMs = 24 * 60 * 60_000;
 
-export class WrittenSpecs {
+export class SpecStore {
   readonly hosts: KindHosts;
   readonly agents = new KnownAgents();
   readonly #entries: SharedEntries;
@@ -41,12 +41,12 @@ export class WrittenSpecs {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #readSpec: (value: Value) => Spec | undefined;
   readonly #keep: KeepValue;
-  readonly #room: FeedRoom;
+  readonly #space: FeedSpace;
   #epoch = 0;
 
   constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock, keep: KeepValue) {
     this.#keep = keep;
-    this.#room = new FeedRoom(entries, clock, (id) => {
+    this.#space = new FeedSpace(entries, clock, (id) => {
       this.#entries.set(specKey(id), specEntry(shrunk(this.own(id) as Spec, keep)));
     });
     this.#hlc = hlc;
@@ -113,7 +113,7 @@ export class WrittenSpecs {
     return spec?.term === term && spec.host === this.self ? spec : undefined;
   }
 
-  /** Adds saves of the archive to the rivals of an agent. */
+  /** Adds saves of the archive to the siblings of an agent. */
   offer(id: AgentId, saves: readonly Saved[]): void {
     const { author, spec } = this.newest(id) ?? {};
     if (author === undefined || spec === undefined) return;
@@ -140,8 +140,8 @@ export class WrittenSpecs {
     if (all.length > 0 && tombstone !== undefined) all.push(tombstone);
     const newest = newestOf(all, (host) => this.isLive(host));
     // The states of ignored specs count: if this node's clock is the wrong one, its run outranks theirs.
-    const others = [...ofLatestAgent([...all, ...(former?.rivals ?? [])]), ...ignored, ...archived];
-    const current = newest && this.#withRivals(id, newest, others, published);
+    const others = [...ofLatestAgent([...all, ...(former?.siblings ?? [])]), ...ignored, ...archived];
+    const current = newest && this.#withSiblings(id, newest, others, published);
     // The author of the reference may die before anybody has fetched the value.
     if (former && current && hasShrunk(former.spec, current.spec)) shrunk(former.spec, this.#keep);
     const ignoredBorn = ignored.length === 0 ? undefined : Math.min(...ignored.map(({ spec }) => spec.born));
@@ -149,20 +149,20 @@ export class WrittenSpecs {
     return current;
   }
 
-  #withRivals(
+  #withSiblings(
     id: AgentId,
     newest: WrittenSpec,
     others: readonly WrittenSpec[],
     published: readonly WrittenSpec[],
   ): Current {
     const { author, spec } = newest;
-    const all = others.filter((other) => isRival(other.spec, spec));
-    const isOwnNeeded = all.some((rival) => rival.author === this.self && published.includes(rival));
-    const rivals = latestOf(all);
-    const references = [spec, this.own(id), ...rivals.map((rival) => rival.spec)]
+    const all = others.filter((other) => isSibling(other.spec, spec));
+    const isOwnNeeded = all.some((sibling) => sibling.author === this.self && published.includes(sibling));
+    const siblings = latestOf(all);
+    const references = [spec, this.own(id), ...siblings.map((sibling) => sibling.spec)]
       .flatMap((each) => [each?.stored, each?.storedInput])
       .filter((value) => value !== undefined);
-    return { author, spec, rivals, isOwnNeeded, references };
+    return { author, spec, siblings, isOwnNeeded, references };
   }
 
   /** Returns the entries of live and lost nodes. */
@@ -177,7 +177,7 @@ export class WrittenSpecs {
   /** Returns the first term that outranks all runs in this life, also the run that a stand-in replaces. */
   termAbove(id: AgentId, spec: Spec): number {
     const terms = this.#published(id).map((other) => (lifeOf(other.spec) === lifeOf(spec) ? other.spec.term : 0));
-    return nextPlace(Math.max(spec.term, spec.aside === undefined ? 0 : Math.max(0, ...terms)));
+    return nextHostTerm(Math.max(spec.term, spec.aside === undefined ? 0 : Math.max(0, ...terms)));
   }
 
   /** Returns the specs of each agent that this node had on disk when it started. */
@@ -206,7 +206,7 @@ export class WrittenSpecs {
     if (own === undefined) return;
     // Other nodes may not have the ending on disk. If this node published only its run, they would restart the agent.
     const spec =
-      ending === undefined ? own : { ...newest.spec, ...savedOf(isRival(own, newest.spec) ? own : newest.spec) };
+      ending === undefined ? own : { ...newest.spec, ...savedOf(isSibling(own, newest.spec) ? own : newest.spec) };
     this.#put(id, spec);
     const isTemporary = spec.isPinned && !spec.isDeclared;
     if (isTemporary && spec.host === this.self && spec.ending === undefined) this.end(id, 'unwanted');
@@ -253,18 +253,18 @@ export class WrittenSpecs {
     return saved;
   }
 
-  /** Publishes a rival that no live node has published, so that the host receives it. */
-  publishRival(id: AgentId, { spec, rivals }: Current): void {
-    if (rivals.length === 0) return;
+  /** Publishes a sibling that no live node has published, so that the host receives it. */
+  publishSibling(id: AgentId, { spec, siblings }: Current): void {
+    if (siblings.length === 0) return;
     const live = this.of(id);
-    const unpublished = rivals.find((rival) => !live.some((other) => includes(other.spec, rival.spec)));
+    const unpublished = siblings.find((sibling) => !live.some((other) => includes(other.spec, sibling.spec)));
     if (unpublished !== undefined && this.own(id) === undefined)
       this.adopt(id, { ...spec, ...savedOf(unpublished.spec) });
   }
 
   /** Republishes another node's spec for nodes that join later, if there is room. */
   adopt(id: AgentId, spec: Spec): void {
-    if (this.#room.make()) this.#put(id, this.#keepingState(id, spec));
+    if (this.#space.make()) this.#put(id, this.#keepingState(id, spec));
   }
 
   /** Returns `spec`, but with the state of this node's spec if overwriting that would lose it. */
@@ -281,7 +281,7 @@ export class WrittenSpecs {
     this.#hlc.observe(spec.at);
     const isNewRun = changes.term !== undefined && changes.term !== spec.term;
     const { host = spec.host, term = spec.term } = changes;
-    const isElsewhere = host !== spec.host || nextPlace(term) !== nextPlace(spec.term);
+    const isElsewhere = host !== spec.host || nextHostTerm(term) !== nextHostTerm(spec.term);
     const ofNewRun = isNewRun ? { from: isElsewhere ? spec.at : spec.from, hasBegun: false, isWaiting: false } : {};
     // The clock of the last writer may have been ahead.
     const at = Math.max(this.#hlc.now(), spec.at + 1);
@@ -297,7 +297,7 @@ export class WrittenSpecs {
 
   /** Returns whether a new state of this size can be saved in its spec. */
   hasRoomFor(stateBytes: number): boolean {
-    return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || this.#room.make());
+    return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || this.#space.make());
   }
 
   /** Says in this node's spec of an ended agent that the archive has its state. */
@@ -316,7 +316,7 @@ export class WrittenSpecs {
 
   /** Writes the first spec of an agent. `former` is the last spec with that id, if any. Throws `LIMIT_EXCEEDED`. */
   create(id: AgentId, former: Spec | undefined, wanted: WantedSpec): void {
-    if (this.own(id) === undefined && this.#room.isExhausted) {
+    if (this.own(id) === undefined && this.#space.isExhausted) {
       const text = `Agent '${id}' cannot start: this node lists too many agents that run, or that have ended while no validators could take their states. Start the validators or more nodes, or stop and delete agents.`;
       throw new QuorateError('LIMIT_EXCEEDED', text, { id });
     }
@@ -324,16 +324,16 @@ export class WrittenSpecs {
   }
 
   #put(id: AgentId, spec: Spec, isSave = false): void {
-    this.#room.make();
+    this.#space.make();
     this.#entries.set(specKey(id), specEntry(spec));
     const own = this.own(id);
-    this.#room.note(id, own === undefined ? 0 : bytesOf(own), isSave);
+    this.#space.note(id, own === undefined ? 0 : bytesOf(own), isSave);
   }
 
   delete(id: AgentId): void {
     const agent = this.agents.get(id);
     if (agent !== undefined) agent.lastSave = undefined;
-    this.#room.note(id, 0);
+    this.#space.note(id, 0);
     this.#entries.delete(specKey(id));
   }
 

@@ -4,22 +4,22 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import type { Endings } from './endings.ts';
 import type { KnownAgent } from './known-agents.ts';
 import type { Resumption } from './resumption.ts';
+import type { Retention } from './retention.ts';
 import { isPlaced, type WrittenSpec } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
+import type { SpecStore } from './spec-store.ts';
 
-export interface ComebackParts {
+export interface RestartRecoveryParts {
   readonly clock: Clock;
-  readonly specs: WrittenSpecs;
-  readonly endings: Endings;
+  readonly specs: SpecStore;
+  readonly retention: Retention;
   readonly resumption: Resumption;
   /** Returns the feeds that this node had on disk when it started. */
   readonly former: () => readonly FormerFeed[];
   /** Reports the error if `act` throws. */
   readonly guard: (id: AgentId, act: () => void) => void;
-  readonly lookAgain: () => void;
+  readonly checkAgain: () => void;
 }
 
 /**
@@ -32,13 +32,13 @@ const defineMs = 3_000;
 /** Time for the nodes to hear what the others have on disk, before one of them chooses the next host. Milliseconds. */
 const publishWaitMs = 2_000;
 
-export class Comeback {
-  readonly #parts: ComebackParts;
-  readonly #specs: WrittenSpecs;
+export class RestartRecovery {
+  readonly #parts: RestartRecoveryParts;
+  readonly #specs: SpecStore;
   readonly #timers: readonly Timer[];
   #restored: readonly AgentId[];
 
-  constructor(parts: ComebackParts) {
+  constructor(parts: RestartRecoveryParts) {
     const { clock, specs, resumption, guard } = parts;
     this.#parts = parts;
     this.#specs = specs;
@@ -84,10 +84,10 @@ export class Comeback {
       if (!isHostedOnly || hosts.has(agent.awaited, agent.current?.spec.kind ?? '')) agent.awaited = undefined;
     }
     if (!isHostedOnly) this.#restored = [];
-    this.#parts.lookAgain();
+    this.#parts.checkAgain();
   }
 
-  /** Publishes what only the disk of this node has of agents without a host. Their keepers may know an older state, or nothing. */
+  /** Publishes what only the disk of this node has of agents without a host. Their schedulers may know an older state, or nothing. */
   #publishUnhosted(ids: readonly AgentId[]): void {
     for (const id of ids) {
       const spec = this.#specs.newest(id)?.spec;
@@ -100,7 +100,7 @@ export class Comeback {
   #publish(id: AgentId): NodeId | undefined {
     const specs = this.#specs;
     const { author, spec } = specs.newest(id) ?? {};
-    if (spec === undefined || this.#parts.endings.isSpent(id, spec)) return undefined;
+    if (spec === undefined || this.#parts.retention.isExpired(id, spec)) return undefined;
     // The copy would replace a state that this node saved during a partition.
     if ((specs.own(id)?.savedAt ?? 0) > spec.savedAt) return undefined;
     const isPublished = (): boolean => specs.publishersOf(id, spec).length > 0;

@@ -5,15 +5,15 @@ import type { AgentId } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { Candidate } from '../placement/candidate.ts';
 import { refusalInWords } from '../placement/explain.ts';
-import { Place } from '../placement/place.ts';
 import type { PlacementRules, Refusal, SupervisedAgent } from '../placement/placement.ts';
 import { byId } from '../placement/residents.ts';
 import { choose } from '../placement/strategies.ts';
 import { Tallies } from '../placement/tallies.ts';
 import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
 
-export interface CensusParts {
+export interface WakePlacerParts {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'query' | 'follow'>;
   readonly membership: Pick<Membership, 'get'>;
@@ -26,28 +26,29 @@ export interface CensusParts {
 export const isCrowded = (refusal: Refusal | undefined): boolean =>
   refusal?.code === 'resource' || refusal?.code === 'apart';
 
-export class Census {
-  readonly #parts: CensusParts;
+export class WakePlacer {
+  readonly #parts: WakePlacerParts;
   /** Undefined until the first agent wakes. */
   #tallies: Tallies | undefined;
   /** For how many reasons an agent counts on a node, if for several: it is registered there, and reserved. */
   readonly #reasons = new Map<string, number>();
 
-  constructor(parts: CensusParts) {
+  constructor(parts: WakePlacerParts) {
     this.#parts = parts;
   }
 
   /** Returns a host for the agent, or why there is none. */
   choose(id: AgentId, kind: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
     const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
-    const places = this.#parts.hosts.of(kind).flatMap((host) => this.#placeOf(host, kind) ?? []);
-    places.sort((a, b) => byId(a.node, b.node));
-    const fitting = places.filter((place) => place.refusalOf(agent) === undefined);
-    const able = fitting.length > 0 ? fitting : places.filter((place) => isCrowded(place.refusalOf(agent)));
-    const chosen = able.length > 1 ? choose(agent, able, places) : able[0];
+    const candidates = this.#parts.hosts.of(kind).flatMap((host) => this.#candidateOf(host, kind) ?? []);
+    candidates.sort((a, b) => byId(a.node, b.node));
+    const fitting = candidates.filter((candidate) => candidate.refusalOf(agent) === undefined);
+    const able = fitting.length > 0 ? fitting : candidates.filter((candidate) => isCrowded(candidate.refusalOf(agent)));
+    const chosen = able.length > 1 ? choose(agent, able, candidates) : able[0];
     if (chosen !== undefined) return chosen.node.id;
-    const reasons = places.map(
-      (place) => `${place.node.name} was refused: ${refusalInWords(place.refusalOf(agent) as Refusal, kind)}`,
+    const reasons = candidates.map(
+      (candidate) =>
+        `${candidate.node.name} was refused: ${refusalInWords(candidate.refusalOf(agent) as Refusal, kind)}`,
     );
     return { why: ['it fits on no node', ...reasons].join('. ') };
   }
@@ -55,8 +56,8 @@ export class Census {
   /** Returns why the agent may not run on a node that hosts its kind. */
   refusalAt(node: NodeId, id: AgentId, kind: string): Refusal | undefined {
     const host = this.#parts.hosts.of(kind).find((one) => one.node === node);
-    const place = host && this.#placeOf(host, kind);
-    return place === undefined ? { node, code: 'kind', needs: kind } : place.refusalOf(this.#request(id, kind));
+    const candidate = host && this.#candidateOf(host, kind);
+    return candidate === undefined ? { node, code: 'kind', needs: kind } : candidate.refusalOf(this.#request(id, kind));
   }
 
   /** Counts an agent that is not registered yet. */
@@ -73,18 +74,18 @@ export class Census {
     return { strategy: 'keyed', ...this.rulesOf(kind), id, kind };
   }
 
-  #placeOf({ node, isLeaving, isMeasured }: KindHost, kind: string): Place | undefined {
+  #candidateOf({ node, isLeaving, isMeasured }: KindHost, kind: string): Candidate | undefined {
     const member = this.#parts.membership.get(node);
     if (member === undefined) return undefined;
     const { id, name, zone, roles, capacity } = member;
     const rttMs = node === this.#parts.self ? 0 : member.rttMs;
     const host = { id, name, zone, roles, capacity, rttMs, kinds: [kind], draining: isLeaving, measured: isMeasured };
-    const place = new Place(host);
+    const candidate = new Candidate(host);
     for (const [kind, { ids }] of this.#all().of(node)) {
       const rules = this.rulesOf(kind);
-      place.addGroup({ ...rules, kind, node, ids, starting: 0, describe: (id) => ({ ...rules, id, kind, node }) });
+      candidate.addGroup({ ...rules, kind, node, ids, starting: 0, describe: (id) => ({ ...rules, id, kind, node }) });
     }
-    return place;
+    return candidate;
   }
 
   #count(node: NodeId, id: AgentId, kind: string, by: 1 | -1): void {

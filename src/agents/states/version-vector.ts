@@ -1,5 +1,6 @@
 /**
- * The lineage of a saved state: decides whether one state descends from another, or whether they conflict. Pure.
+ * The version vector of a saved state, in its field `lineage`: decides whether one state descends from another, or
+ * whether they conflict. Pure.
  *
  * Intuition: a branch is a sequence of saves by one process, each of which builds on the previous one. A state is
  * named by its branch and its timestamp, and lists the last save of each other branch that it accounts for. This is a
@@ -19,7 +20,7 @@ import type { Value } from '../../base/value.ts';
 /** A branch, and the timestamp of a save on it. */
 type Save = readonly [branch: number, savedAt: number];
 
-export interface Lineage {
+export interface VersionVector {
   readonly branch: number;
   /** The lowest claim (`claimStamp`) of the runs that saved this state or its ancestors. */
   readonly claim: number;
@@ -33,7 +34,7 @@ export interface SaveName {
   /** Timestamp of that save; 0 if the agent has saved nothing. */
   readonly savedAt: number;
   /** Undefined if the agent has saved nothing, or if a build without lineages wrote the state. */
-  readonly lineage?: Lineage | undefined;
+  readonly lineage?: VersionVector | undefined;
 }
 
 export interface Saved extends SaveName {
@@ -51,7 +52,7 @@ const maxSeen = 16;
 export const fencedBranch = 2 ** 32;
 
 export const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-export const lineageSchema = v.object({
+export const versionVectorSchema = v.object({
   branch: stamp,
   claim: stamp,
   claimedAt: stamp,
@@ -59,11 +60,11 @@ export const lineageSchema = v.object({
 });
 
 /** States without a lineage share one branch, so their timestamps order them. They lose every conflict. */
-const noLineage: Lineage = { branch: 0, claim: Number.MAX_SAFE_INTEGER, claimedAt: 0, seen: [] };
-const lineageOf = ({ lineage }: SaveName): Lineage => lineage ?? noLineage;
+const emptyVector: VersionVector = { branch: 0, claim: Number.MAX_SAFE_INTEGER, claimedAt: 0, seen: [] };
+const vectorOf = ({ lineage }: SaveName): VersionVector => lineage ?? emptyVector;
 const savesOf = (saved: SaveName): readonly Save[] => [
-  [lineageOf(saved).branch, saved.savedAt],
-  ...lineageOf(saved).seen,
+  [vectorOf(saved).branch, saved.savedAt],
+  ...vectorOf(saved).seen,
 ];
 
 /** Returns only the fields that describe the state. */
@@ -79,34 +80,34 @@ export const fencedAt = (saved: SaveName): number =>
   savesOf(saved).find(([branch]) => branch === fencedBranch)?.[1] ?? 0;
 
 export const isSameSave = (a: SaveName, b: SaveName): boolean =>
-  a.savedAt === b.savedAt && lineageOf(a).branch === lineageOf(b).branch;
+  a.savedAt === b.savedAt && vectorOf(a).branch === vectorOf(b).branch;
 
 /** Returns whether `a` accounts for `b`, so that `b` can be dropped. If neither includes the other, they conflict. */
 export function includes(a: SaveName, b: SaveName): boolean {
   if (b.savedAt === 0 || isSameSave(a, b)) return true;
   if (fencedAt(b) > fencedAt(a)) return false;
-  const { seen } = lineageOf(a);
+  const { seen } = vectorOf(a);
   // `b` may have been pruned. Treating it as a conflict would merge it again and again.
   if (seen.length === maxSeen && seen.every(([branch, at]) => at >= b.savedAt || branch === fencedBranch)) return true;
-  return savesOf(a).some(([branch, at]) => branch === lineageOf(b).branch && at >= b.savedAt);
+  return savesOf(a).some(([branch, at]) => branch === vectorOf(b).branch && at >= b.savedAt);
 }
 
 /** Returns the two states of a conflict, the winner first. All nodes choose the same winner. */
 export function ranked<S extends SaveName>(a: S, b: S): readonly [winner: S, loser: S] {
-  const [one, other] = [lineageOf(a), lineageOf(b)];
+  const [one, other] = [vectorOf(a), vectorOf(b)];
   const byRun = fencedAt(b) - fencedAt(a) || one.claim - other.claim || other.claimedAt - one.claimedAt;
   return (byRun || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
 }
 
 /** Returns `kept`, with a lineage that also includes `dropped`. */
 export function supersede(kept: Saved, dropped: SaveName): Saved {
-  const lineage = lineageOf(kept);
+  const lineage = vectorOf(kept);
   return { ...savedOf(kept), lineage: { ...lineage, seen: pruned([...lineage.seen, ...savesOf(dropped)]) } };
 }
 
 /** Returns a new state that descends from `parent`, saved by a run with this claim. `now` is a timestamp. */
-export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' | 'claim'>, now: number): Saved {
-  const former = lineageOf(parent);
+export function descend(parent: Saved, state: Value, by: Pick<VersionVector, 'branch' | 'claim'>, now: number): Saved {
+  const former = vectorOf(parent);
   const savedAt = Math.max(now, latestSave(parent) + 1);
   const seen = by.branch === former.branch ? former.seen : pruned(savesOf(parent));
   const { claim, claimedAt } = by.claim <= former.claim ? { claim: by.claim, claimedAt: savedAt } : former;
@@ -117,7 +118,7 @@ export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' 
 export function fencedAfter(parents: readonly SaveName[], now: number): SaveName {
   const [first = { savedAt: 0 }, ...others] = inRank(parents);
   const parent = others.reduce<Saved>(supersede, { ...first, state: undefined });
-  const { savedAt, lineage } = descend(parent, undefined, { branch: fencedBranch, claim: noLineage.claim }, now);
+  const { savedAt, lineage } = descend(parent, undefined, { branch: fencedBranch, claim: emptyVector.claim }, now);
   return { savedAt, lineage };
 }
 

@@ -1,44 +1,44 @@
-/** The work of a keeper (`decide.ts`): finds out whether it is this node's turn, and gives agents their next hosts. */
+/** The work of a scheduler (`decide.ts`): finds out whether it is this node's turn, and gives agents their next hosts. */
 import { messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { keeperOf } from './decide.ts';
+import { schedulerOf } from './decide.ts';
 import type { Declarations } from './declared.ts';
-import type { Endings } from './endings.ts';
 import type { KnownAgent } from './known-agents.ts';
 import type { Resumption } from './resumption.ts';
+import type { Retention } from './retention.ts';
 import type { Runs, RunsParts } from './runs.ts';
 import { isPlaced, type Spec, type WrittenSpec } from './spec.ts';
 
-export interface KeeperParts extends Pick<RunsParts, 'specs' | 'place' | 'isSmallerSide'> {
+export interface SchedulerParts extends Pick<RunsParts, 'specs' | 'place' | 'isSmallerSide'> {
   readonly clock: Clock;
   readonly entries: SharedEntries;
   readonly resumption: Resumption;
   readonly declarations: Declarations;
-  readonly endings: Endings;
+  readonly retention: Retention;
   readonly runs: Runs;
   /** Whether any member is suspect. */
   readonly isUnclear: () => boolean;
-  readonly lookAgain: () => void;
+  readonly checkAgain: () => void;
 }
 
-/** If a keeper finds no host within this time, the next keeper takes over. Milliseconds. */
+/** If a scheduler finds no host within this time, the next scheduler takes over. Milliseconds. */
 const turnMs = 15_000;
 /** Without this pause, a placement that changes nothing would repeat forever. Milliseconds. */
 const placeAgainMs = 100;
 /** When a partition heals, its nodes return one by one, within about this time. Milliseconds. */
 const healMs = 500;
 
-export class Keeper {
-  readonly #parts: KeeperParts;
+export class Scheduler {
+  readonly #parts: SchedulerParts;
   #turnsSince = Number.NEGATIVE_INFINITY;
   /** The number of live nodes, while they are the smaller side. */
   #smallerSize = Number.POSITIVE_INFINITY;
   #healingUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: SchedulerParts) {
     this.#parts = parts;
   }
 
@@ -57,11 +57,11 @@ export class Keeper {
 
   isOwnTurn(agent: KnownAgent, spec: Spec): boolean {
     const { clock, entries, specs } = this.#parts;
-    agent.homeless ??= { since: clock.now() };
-    const turn = Math.floor((clock.now() - Math.max(agent.homeless.since, this.#turnsSince)) / turnMs);
+    agent.unassigned ??= { since: clock.now() };
+    const turn = Math.floor((clock.now() - Math.max(agent.unassigned.since, this.#turnsSince)) / turnMs);
     const hosts = specs.hosts.of(spec.kind).map(({ node }) => node);
     const holder = this.#holderOf(agent.id, spec);
-    return keeperOf(agent.id, { hosts, live: entries.nodes(), lost: spec.host, holder, turn }) === entries.self;
+    return schedulerOf(agent.id, { hosts, live: entries.nodes(), lost: spec.host, holder, turn }) === entries.self;
   }
 
   /** Returns the live node that holds the spec, and can choose the next host of an agent that has run. */
@@ -101,15 +101,15 @@ export class Keeper {
   }
 
   #mayPlace(agent: KnownAgent, { kind, host: lost }: Spec): boolean {
-    const { clock, entries, declarations, isUnclear, lookAgain } = this.#parts;
+    const { clock, entries, declarations, isUnclear, checkAgain } = this.#parts;
     const now = clock.now();
-    agent.homeless ??= { since: now };
+    agent.unassigned ??= { since: now };
     const mayReturn = now < this.#healingUntil && lost !== undefined && !this.#parts.specs.isLive(lost);
-    if (mayReturn || now - (agent.homeless.placedAt ?? Number.NEGATIVE_INFINITY) < placeAgainMs) {
-      lookAgain();
+    if (mayReturn || now - (agent.unassigned.placedAt ?? Number.NEGATIVE_INFINITY) < placeAgainMs) {
+      checkAgain();
       return false;
     }
-    agent.homeless.placedAt = now;
+    agent.unassigned.placedAt = now;
     // A node that has just defined the kind may be placing the same agent.
     if (lost === undefined) return declarations.isSettled(kind);
     // The suspects may become unreachable too, and turn out to be the larger side of a partition.
@@ -117,9 +117,9 @@ export class Keeper {
   }
 
   #assign(id: AgentId, newest: WrittenSpec, host: NodeId | undefined, isAside: boolean): void {
-    const { specs, endings, runs } = this.#parts;
+    const { specs, retention, runs } = this.#parts;
     const { spec } = newest;
-    if (host === undefined && !isPlaced(newest) && endings.isOld(spec)) {
+    if (host === undefined && !isPlaced(newest) && retention.isOld(spec)) {
       specs.end(id, 'unwanted'); // Nobody waits for it any more.
       return;
     }
