@@ -92,9 +92,9 @@ class RulesInMemory extends BarrierRules<MemoryBarrier> {
     return this.#state.barriers.get(id);
   }
 
-  protected create({ id, terms, nonce }: CommandOf<'barrier.open'>, epoch: number): MemoryBarrier | Answer {
+  protected create({ id, terms: config, nonce }: CommandOf<'barrier.open'>, epoch: number): MemoryBarrier | Answer {
     const state = this.#state;
-    const barrier = new MemoryBarrier(id, terms, epoch, nonce);
+    const barrier = new MemoryBarrier(id, config, epoch, nonce);
     if (state.barriers.size >= maxBarriers || state.expected + barrier.header.expected > maxExpected) {
       return tooMany('barriers', maxBarriers, { id, places: maxExpected });
     }
@@ -114,18 +114,22 @@ class RulesInMemory extends BarrierRules<MemoryBarrier> {
     this.context.schedule(timerKey(timer, header.id), at);
   }
 
-  protected override noteHomes(
+  protected override noteLocations(
     barrier: MemoryBarrier,
     agents: readonly string[],
-    homes: readonly string[],
+    locations: readonly string[],
     by: NodeId,
   ): number {
-    this.#scanned(homes.length);
-    return super.noteHomes(barrier, agents, homes, by);
+    this.#scanned(locations.length);
+    return super.noteLocations(barrier, agents, locations, by);
   }
 
-  protected override witness(barrier: MemoryBarrier, command: CommandOf<'barrier.witness'>, client: NodeId): Answer {
-    return this.#makeRoom({ id: barrier.header.id }) ?? super.witness(barrier, command, client);
+  protected override reportLocations(
+    barrier: MemoryBarrier,
+    command: CommandOf<'barrier.witness'>,
+    client: NodeId,
+  ): Answer {
+    return this.#makeRoom({ id: barrier.header.id }) ?? super.reportLocations(barrier, command, client);
   }
 
   protected override admit(barrier: MemoryBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
@@ -185,8 +189,8 @@ const maps = [
   'reported',
   'reports',
   'withdrawn',
-  'homes',
-  'witnessed',
+  'locations',
+  'locationReports',
 ] as const;
 
 function copy(from: Entries<unknown>, to: Entries<unknown>): void {
@@ -196,7 +200,7 @@ function copy(from: Entries<unknown>, to: Entries<unknown>): void {
 /** The snapshot does not say who created a barrier, so no node is charged for it. */
 export const convertBarriers: Converter = (snapshot, deadlines, context) => {
   for (const former of MemoryBarrier.restoreAll(snapshot)) {
-    const barrier = RowBarrier.create(former.header, former.terms(), '' as NodeId, context);
+    const barrier = RowBarrier.create(former.header, former.config(), '' as NodeId, context);
     for (const { outcome, arrivals } of former.ended) {
       copy(arrivals, barrier.arrivals);
       barrier.archive(outcome);

@@ -10,6 +10,11 @@ import {
   participantOf,
 } from '../../protocols/coordination/primitives/barrier/commands.ts';
 import {
+  type BarrierConfig,
+  configSchema,
+  nameSchema,
+} from '../../protocols/coordination/primitives/barrier/config.ts';
+import {
   type Arrival,
   type Ended,
   Generations,
@@ -19,8 +24,7 @@ import {
   newHeader,
   sharesOf,
 } from '../../protocols/coordination/primitives/barrier/generations.ts';
-import type { Report } from '../../protocols/coordination/primitives/barrier/homes.ts';
-import { type BarrierTerms, nameSchema, termsSchema } from '../../protocols/coordination/primitives/barrier/terms.ts';
+import type { LocationReport } from '../../protocols/coordination/primitives/barrier/locations.ts';
 
 const arrivalRow = row({ node, as: nameSchema, zone: nameSchema, attempt: v.number(), until: v.number() });
 const pairs = v.array(v.strictTuple([v.string(), v.number()]));
@@ -29,7 +33,7 @@ const reports = v.array(v.strictTuple([knownNode, v.strictTuple([v.string(), v.n
 const schema = v.array(
   v.strictObject({
     id: nameSchema,
-    terms: termsSchema,
+    terms: configSchema,
     epoch: v.number(),
     nonce: nonceSchema,
     generation: v.number(),
@@ -55,21 +59,21 @@ export class MemoryBarrier extends Generations {
   readonly reported = new Map<string, true>();
   readonly reports = new Map<string, string>();
   readonly withdrawn = new Map<string, number>();
-  readonly homes = new Map<string, string>();
-  readonly witnessed = new Map<string, readonly Report[]>();
+  readonly locations = new Map<string, string>();
+  readonly locationReports = new Map<string, readonly LocationReport[]>();
   /** Oldest first. */
   ended: readonly Ended[] = [];
-  readonly #terms: BarrierTerms;
+  readonly #config: BarrierConfig;
 
-  constructor(id: string, terms: BarrierTerms, epoch: number, nonce: Uint8Array) {
+  constructor(id: string, config: BarrierConfig, epoch: number, nonce: Uint8Array) {
     super();
-    this.header = newHeader(id, terms, epoch, nonce);
-    this.shares = new Map(sharesOf(terms.who));
-    this.#terms = terms;
+    this.header = newHeader(id, config, epoch, nonce);
+    this.shares = new Map(sharesOf(config.who));
+    this.#config = config;
   }
 
-  terms(): BarrierTerms {
-    return this.#terms;
+  config(): BarrierConfig {
+    return this.#config;
   }
 
   endedOf(generation: number): Ended | undefined {
@@ -94,10 +98,11 @@ export class MemoryBarrier extends Generations {
   /** Lists keep their order, because it is part of the state. */
   snapshot(): Value {
     const { id, epoch, nonce, generation, firstArrivalAt = null } = this.header;
-    const { homes, witnessed } = this;
-    const listed = (seen: readonly Report[]): Value => seen.map(([by, home, time]) => [by, [home, time]]);
+    const { locations, locationReports } = this;
+    const listed = (seen: readonly LocationReport[]): Value =>
+      seen.map(([by, location, time]) => [by, [location, time]]);
     return {
-      ...{ id, terms: this.#terms, epoch, nonce, generation, firstArrivalAt },
+      ...{ id, terms: this.#config, epoch, nonce, generation, firstArrivalAt },
       arrivals: [...this.arrivals.values()].map(arrivalRow.pack),
       lapsed: [...this.lapsed].map(([key, [as, zone]]) => [key, as, zone]),
       reported: [...this.reported.keys()],
@@ -108,8 +113,10 @@ export class MemoryBarrier extends Generations {
         attended: Array.from(arrivals.entries(), ([, one]) => [participantOf(one.node, one.as), one.attempt]),
       })),
       // Omitted if empty, so that a barrier keeps the size that it had in format 4 while an old log is replayed.
-      ...(homes.size > 0 && { homes: [...homes] }),
-      ...(witnessed.size > 0 && { witnessed: [...witnessed].map(([agent, seen]) => [agent, listed(seen)]) }),
+      ...(locations.size > 0 && { homes: [...locations] }),
+      ...(locationReports.size > 0 && {
+        witnessed: [...locationReports].map(([agent, seen]) => [agent, listed(seen)]),
+      }),
     };
   }
 
@@ -143,9 +150,9 @@ export class MemoryBarrier extends Generations {
     for (const agent of saved.reported) this.reported.set(agent, true);
     for (const [agent, reporter] of saved.reports) this.reports.set(agent, reporter);
     for (const [participant, attempt] of saved.withdrawn) this.withdrawn.set(participant, attempt);
-    for (const [agent, home] of saved.homes) this.homes.set(agent, home);
+    for (const [agent, location] of saved.homes) this.locations.set(agent, location);
     for (const [agent, seen] of saved.witnessed)
-      this.witnessed.set(
+      this.locationReports.set(
         agent,
         seen.map(([by, what]) => [by, ...what]),
       );

@@ -25,8 +25,8 @@ import {
 } from '../../protocols/coordination/group/seats.ts';
 import { requireReach, statusOf, trustOf } from '../../protocols/coordination/group/status.ts';
 import { isFullDisk } from '../../protocols/coordination/group/validator-seat.ts';
+import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
-import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
@@ -257,7 +257,7 @@ export class FollowedGroup<Custom> {
     // Declare on both events, because this node may not be a validator yet when its replica starts.
     if (this.#isValidator && (event.kind === 'validating' || event.kind === 'group')) {
       void this.#declare();
-      this.#stopWitnessing ??= witnessHomes(this.#tools);
+      this.#stopWitnessing ??= reportLocations(this.#tools);
     } else if (event.kind === 'group' || event.kind === 'switched') {
       this.#declaring?.abort();
       this.#stopWitnessing?.();

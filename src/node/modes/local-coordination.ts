@@ -8,7 +8,7 @@ import type { Identity } from '../../base/identity/identity.ts';
 import { localGroupId } from '../../protocols/coordination/certificates/certificate.ts';
 import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
 import { CoordinationMachine } from '../../protocols/coordination/machine/machine.ts';
-import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
+import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { declareMachines } from '../../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import { coordinationOver } from '../../protocols/coordination/primitives.ts';
@@ -67,7 +67,7 @@ export function localCoordination<Custom>(
     }),
   });
   if (machines.length > 0) watchDeclaration(tools, declareMachines(tools, machines));
-  witnessHomes(tools);
+  reportLocations(tools);
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
   return {

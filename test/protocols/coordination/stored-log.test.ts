@@ -19,7 +19,7 @@ import { inFormat } from '../../../src/migrate/reducers.ts';
 import { defineGroup } from '../../../src/protocols/coordination/group/definition.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { tagOf } from '../../../src/protocols/coordination/primitives/barrier/commands.ts';
-import { termsFromOptions } from '../../../src/protocols/coordination/primitives/barrier/terms.ts';
+import { configFromOptions } from '../../../src/protocols/coordination/primitives/barrier/config.ts';
 import { logName, openLog } from '../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../../src/protocols/pbft/effects.ts';
 import { restore } from '../../../src/protocols/pbft/recovery.ts';
@@ -154,7 +154,7 @@ it.each([0, 1, 2, 3, 4])('in format 4 lets a group go on, if %i validators have 
   const [first, second, third] = group.nodes as [GroupNode, GroupNode, GroupNode];
   const submit = (node: GroupNode, command: { kind: string; [field: string]: unknown }) =>
     group.world.settled(clientOf(node).repeat(command, { retryUnsent: true, withinMs: 60_000 }));
-  const terms = termsFromOptions({ id: 'b', participants: ['a', 'b'], leaseMs: 3_600_000 });
+  const terms = configFromOptions({ id: 'b', participants: ['a', 'b'], leaseMs: 3_600_000 });
   const homes = [first.id, second.id].map(tagOf);
   expect(
     await submit(second, { kind: 'barrier.open', id: 'b', terms, nonce: new Uint8Array(16), homes }),

@@ -5,28 +5,28 @@ import type { ErrorData } from '../../../../base/errors.ts';
 import { type ErrorMessages, parseReply } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import type { AuctionOptions, AuctionState, AuctionTerms, Bidder } from './auctions.ts';
-import { type AuctionView, viewSchema } from './book.ts';
+import { type AuctionConfig, configSchema } from './config.ts';
 import { maxDurationMs } from './limits.ts';
+import { type AuctionView, viewSchema } from './record.ts';
 import { accepted } from './refusals.ts';
-import { type OrderedTerms, termsSchema } from './terms.ts';
 
 /**
  * Applies defaults and validates. Throws `INVALID_ARGUMENT` listing every invalid field, or `UNSUPPORTED_VALUE` if the
  * resource cannot be encoded.
  */
-export function termsFrom(options: AuctionOptions, bidders: readonly Bidder[] | undefined): OrderedTerms {
+export function configFrom(options: AuctionOptions, bidders: readonly Bidder[] | undefined): AuctionConfig {
   const { resource, reserve = 0 } = options;
   const terms = {
-    ...mechanismTerms(options, reserve),
+    ...mechanismConfig(options, reserve),
     resource: encodeValue(resource),
     reserve,
     ...(bidders === undefined ? {} : { bidders }),
   };
-  return checked(termsSchema, terms, 'These terms of an auction are not valid');
+  return checked(configSchema, terms, 'These terms of an auction are not valid');
 }
 
 /** Returns the terms specific to the mechanism. Unknown options are passed on, so that the schema reports them. */
-function mechanismTerms(options: AuctionOptions, reserve: number): Record<string, unknown> {
+function mechanismConfig(options: AuctionOptions, reserve: number): Record<string, unknown> {
   const { id, resource, reserve: _, bidders, signal, timeoutMs, ...rest } = options;
   switch (rest.mechanism) {
     case 'english':
@@ -44,9 +44,9 @@ function mechanismTerms(options: AuctionOptions, reserve: number): Record<string
   }
 }
 
-export const viewFrom = (answer: Answer): AuctionView => parseReply(viewSchema, accepted(answer, sentences));
+export const viewFrom = (answer: Answer): AuctionView => parseReply(viewSchema, accepted(answer, errorMessages));
 
-export function publicTerms({ resource, ...terms }: OrderedTerms): AuctionTerms {
+export function publicTerms({ resource, ...terms }: AuctionConfig): AuctionTerms {
   const decoded = decodeValue(resource);
   // The opening node may have written anything. Bytes that are not a valid value are read as undefined.
   return { ...terms, resource: decoded.ok ? decoded.value : undefined };
@@ -57,7 +57,7 @@ export function stateFrom({ opening: _, ...view }: AuctionView, terms = publicTe
   return { ...view, terms, bids: result === undefined ? view.bids : [...result.bids, ...result.unrevealed] };
 }
 
-export const sentences: ErrorMessages = {
+export const errorMessages: ErrorMessages = {
   NOT_FOUND: ({ id }) => `Auction '${id}' does not exist. Check the id. Finished auctions are kept for up to an hour.`,
   ALREADY_EXISTS: ({ id }) =>
     `Auction '${id}' already exists with different terms. Join it with joinAuction, or choose another id.`,

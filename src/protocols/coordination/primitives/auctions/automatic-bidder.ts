@@ -6,10 +6,10 @@ import { type Following, isRetryable } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { stateFrom } from './answers.ts';
 import type { AuctionSummary, BidAnswer, Bidder } from './auctions.ts';
-import type { AuctionView } from './book.ts';
 import { topics } from './commands.ts';
 import { AuctionHandle } from './handle.ts';
 import { maxOpen } from './limits.ts';
+import type { AuctionView } from './record.ts';
 import { followAuction, type Revealer } from './revealer.ts';
 
 /** Polling interval for the list of auctions, in case events were lost. Milliseconds. */

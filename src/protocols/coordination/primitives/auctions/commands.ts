@@ -1,7 +1,7 @@
 /** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
 import * as v from 'valibot';
 import { bytesOf, node, whole } from '../../machine/shapes.ts';
-import { agentSchema, amountSchema, termsSchema } from './terms.ts';
+import { agentSchema, amountSchema, configSchema } from './config.ts';
 
 export const idSchema = agentSchema;
 const countSchema = whole();
@@ -12,7 +12,7 @@ export const sealedBytes = 12 + 40 + 16;
 const bidding = { id: idSchema, opening: countSchema, agent: agentSchema };
 
 export const commandSchema = v.variant('kind', [
-  v.strictObject({ kind: v.literal('auction.open'), id: idSchema, terms: termsSchema }),
+  v.strictObject({ kind: v.literal('auction.open'), id: idSchema, terms: configSchema }),
   v.strictObject({
     kind: v.literal('auction.commit'),
     ...bidding,

@@ -10,14 +10,14 @@ import { parseReply } from '../../client/answers.ts';
 import { orderingArguments, orderingOptions, signalArguments } from '../../client/arguments.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { publicTerms, sentences, stateFrom, viewFrom } from './answers.ts';
+import { errorMessages, publicTerms, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionResult, AuctionState, AuctionTerms, BidOptions, BidReceipt } from './auctions.ts';
-import { type AuctionView, resultSchema } from './book.ts';
 import { topics } from './commands.ts';
+import { agentSchema, amountSchema, longestMs } from './config.ts';
+import { type AuctionView, resultSchema } from './record.ts';
 import { accepted, refusalError } from './refusals.ts';
 import type { Revealer } from './revealer.ts';
 import { commitmentOf, sealBid } from './sealing.ts';
-import { agentSchema, amountSchema, longestMs } from './terms.ts';
 
 const bidArguments = v.object({ amount: amountSchema, as: agentSchema, ...orderingOptions });
 const takenSchema = v.object({ amount: amountSchema });
@@ -106,7 +106,7 @@ export class AuctionHandle implements Auction {
 
   async #bidOpenly(agent: string, amount: number, options: OrderingOptions): Promise<number> {
     const command = { kind: 'auction.bid', ...this.#auction, agent, amount };
-    return parseReply(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
+    return parseReply(takenSchema, accepted(await this.#tools.client.repeat(command, options), errorMessages)).amount;
   }
 
   /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */
@@ -123,7 +123,7 @@ export class AuctionHandle implements Auction {
       const number = Math.max(Math.floor(clock.wallNow()), (this.#numbers.get(agent) ?? 0) + 1);
       this.#numbers.set(agent, number);
       try {
-        accepted(await this.#tools.client.repeat({ ...command, number }, options), sentences);
+        accepted(await this.#tools.client.repeat({ ...command, number }, options), errorMessages);
         return amount;
       } catch (error) {
         // An earlier process or another handle of this node used a higher number. Retry above it.
@@ -146,6 +146,6 @@ export class AuctionHandle implements Auction {
     const node = this.terms.bidders === undefined ? this.#tools.locate(agent)?.node : named?.node;
     if (node === self) return;
     const reason = this.terms.bidders === undefined ? 'lives-elsewhere' : 'not-invited';
-    throw refusalError({ code: 'NOT_PERMITTED', data: { reason, id: this.id, agent } }, sentences);
+    throw refusalError({ code: 'NOT_PERMITTED', data: { reason, id: this.id, agent } }, errorMessages);
   }
 }

@@ -8,18 +8,18 @@ import type { AgentId } from '../../../../base/value.ts';
 import { namesIn, orderingArguments } from '../../client/arguments.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
-import { stateFrom, termsFrom, viewFrom } from './answers.ts';
+import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
-import type { AuctionView } from './book.ts';
 import { idSchema } from './commands.ts';
+import { agentSchema, configNames, mechanismSchema } from './config.ts';
 import { AuctionHandle } from './handle.ts';
 import { pageSize } from './limits.ts';
+import type { AuctionView } from './record.ts';
 import { Revealer } from './revealer.ts';
-import { agentSchema, mechanismSchema, termNames } from './terms.ts';
 
-/** The options of all mechanisms. `termsFrom` rejects an option that belongs to another mechanism. */
-const auctionNames = { ...namesIn(orderingArguments), id: true, ...termNames } as const;
+/** The options of all mechanisms. `configFrom` rejects an option that belongs to another mechanism. */
+const auctionNames = { ...namesIn(orderingArguments), id: true, ...configNames } as const;
 
 const bidderArguments = v.object({
   agent: agentSchema,
@@ -54,7 +54,7 @@ export class OrderedAuctions implements Auctions {
     refuseUnknown('auction', options, auctionNames);
     const { id = newId(this.#tools), bidders } = options;
     requireId(id);
-    const terms = termsFrom(
+    const terms = configFrom(
       options,
       bidders?.map((agent) => this.#locate(agent)),
     );

@@ -6,9 +6,9 @@ import * as v from 'valibot';
 import { parseReply } from '../../client/answers.ts';
 import { isRetryable } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { sentences, viewFrom } from './answers.ts';
-import type { AuctionView } from './book.ts';
+import { errorMessages, viewFrom } from './answers.ts';
 import { topics } from './commands.ts';
+import type { AuctionView } from './record.ts';
 import { accepted } from './refusals.ts';
 import { unsealBid } from './sealing.ts';
 
@@ -54,7 +54,7 @@ export class Revealer {
     if (!bids.some(({ node, amount }) => node === self && amount === undefined)) return;
     try {
       const answer = await client.query({ kind: 'auction.sealed', id, opening, node: self });
-      const own = parseReply(sealedSchema, accepted(answer, sentences));
+      const own = parseReply(sealedSchema, accepted(answer, errorMessages));
       await Promise.all(own.map((bid) => this.#revealOne(id, opening, bid)));
     } catch (error) {
       if (!isRetryable(error)) this.#tools.onError(error, `revealing in auction '${id}'`);
@@ -70,7 +70,7 @@ export class Revealer {
     const opened = unsealBid(sign, { id, opening, agent, node: self }, sealed, commitment);
     // Another program with this node's key sealed the bid differently, so it cannot be decrypted here.
     if (opened === undefined) return;
-    accepted(await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }), sentences);
+    accepted(await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }), errorMessages);
   }
 }
 

@@ -61,9 +61,10 @@ export function unsealBid(
   if (sealed.length !== sealedBytes) return undefined;
   const decipher = createDecipheriv('aes-256-gcm', keyOf(sign, binding), sealed.subarray(0, 12));
   decipher.setAuthTag(sealed.subarray(-16));
-  let plain: Buffer;
+  const plain = Buffer.from(decipher.update(sealed.subarray(12, -16)));
+  // biome-ignore lint/plugin/no-swallowed-errors: a failed authentication is an error without a code.
   try {
-    plain = Buffer.concat([decipher.update(sealed.subarray(12, -16)), decipher.final()]);
+    decipher.final();
   } catch {
     return undefined; // Authentication failed: it was sealed with another key, or for another auction.
   }

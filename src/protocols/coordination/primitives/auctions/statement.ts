@@ -6,8 +6,8 @@ import type { Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
 import { type CertificateTrust, verifyCertificate } from '../../certificates/verify.ts';
 import type { AuctionMechanism, AuctionResult } from './auctions.ts';
-import { resultSchema } from './book.ts';
-import { mechanismSchema } from './terms.ts';
+import { mechanismSchema } from './config.ts';
+import { resultSchema } from './record.ts';
 
 export interface AuctionStatement extends AuctionResult {
   readonly auction: string;

@@ -136,7 +136,7 @@ export interface BarrierCounters {
 }
 
 /** The mutable form of the counters. */
-export type Counting = { -readonly [Name in keyof BarrierCounters]: BarrierCounters[Name] };
+export type MutableCounters = { -readonly [Name in keyof BarrierCounters]: BarrierCounters[Name] };
 
 export interface Barriers {
   /** @deprecated Use `barrier({ ...terms, timeoutMs, signal })`. */

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { Writer } from '../../../../base/encoding/byte-fields.ts';
 import { bytesOf, node, whole } from '../../machine/shapes.ts';
-import { maxParticipants, nameSchema, termsSchema } from './terms.ts';
+import { configSchema, maxParticipants, nameSchema } from './config.ts';
 
 /** Maximum number of arrivals in one command. Each costs every replica one signature check. */
 export const maxRelayedArrivals = 64;
@@ -21,7 +21,7 @@ export type GenerationRef = v.InferOutput<typeof atSchema>;
 export const keyOf = ({ id, epoch, generation }: GenerationRef): string => `${epoch}/${generation}/${id}`;
 
 export const nonceSchema = bytesOf(16);
-/** The nonce that the barrier had when the caller last compared the homes. Absent in logs of format 4. */
+/** The barrier's nonce when the caller last compared the locations. Only stored logs lack it. */
 const knownNonce = v.optional(nonceSchema);
 export const signatureSchema = bytesOf(64);
 export const attemptSchema = positive;
@@ -30,32 +30,32 @@ const lostSchema = v.pipe(v.array(nameSchema), v.maxLength(maxReports));
 /** Returns a digest of 128 bits. It stands for a node id or an arrival, so that 1,024 of them fit into one message. */
 export const tagOf = (text: string): string => hash('sha256', text, 'hex').slice(0, 32);
 /** The tag of the node on which a participant lives, or '' if that is unknown. */
-const homeSchema = v.pipe(v.string(), v.regex(/^(?:[\da-f]{32})?$/));
-const homesSchema = v.pipe(v.array(v.strictTuple([nameSchema, homeSchema])), v.maxLength(maxDisputed));
+const locationSchema = v.pipe(v.string(), v.regex(/^(?:[\da-f]{32})?$/));
+const locationsSchema = v.pipe(v.array(v.strictTuple([nameSchema, locationSchema])), v.maxLength(maxDisputed));
 
 /** The topic of disputes. No barrier has the empty id. */
 export const disputeTopic = 'barrier/';
-/** The node `by` disagrees with the recorded homes of these participants, at the agreed `time`. */
-export const disputeSchema = v.strictObject({ at: atSchema, by: node, time: whole(), homes: homesSchema });
+/** The node `by` disagrees with the recorded locations of these participants, at the agreed `time`. */
+export const disputeSchema = v.strictObject({ at: atSchema, by: node, time: whole(), homes: locationsSchema });
 
 export const participantOf = (node: string, as: string): string => `${node}/${as}`;
 export const arrivalTag = (participant: string, attempt: number): string => tagOf(`${attempt}/${participant}`);
 
 /** The fields that identify one attempt of a participant. */
-export const tryEntries = { at: atSchema, as: nameSchema, attempt: attemptSchema };
+export const attemptFields = { at: atSchema, as: nameSchema, attempt: attemptSchema };
 
 export const commandSchema = v.variant('kind', [
   v.strictObject({
     kind: v.literal('barrier.open'),
     id: nameSchema,
-    terms: termsSchema,
+    terms: configSchema,
     nonce: nonceSchema,
-    /** The home of each named participant according to the caller's registry, in the order of the terms. */
-    homes: v.optional(v.pipe(v.array(homeSchema), v.maxLength(maxParticipants))),
+    /** The location of each named participant according to the caller's registry, in the order of the config. */
+    homes: v.optional(v.pipe(v.array(locationSchema), v.maxLength(maxParticipants))),
   }),
   /** A validator's answer to the dispute of `time`: where these participants live according to its registry. */
-  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: homesSchema }),
-  v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema, nonce: knownNonce }),
+  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: locationsSchema }),
+  v.strictObject({ kind: v.literal('barrier.arrive'), ...attemptFields, zone: nameSchema, nonce: knownNonce }),
   v.strictObject({
     kind: v.literal('barrier.relay'),
     at: atSchema,
@@ -74,9 +74,9 @@ export const commandSchema = v.variant('kind', [
       v.maxLength(maxRelayedArrivals),
     ),
   }),
-  v.strictObject({ kind: v.literal('barrier.renew'), ...tryEntries, lost: lostSchema, nonce: knownNonce }),
+  v.strictObject({ kind: v.literal('barrier.renew'), ...attemptFields, lost: lostSchema, nonce: knownNonce }),
   v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
-  v.strictObject({ kind: v.literal('barrier.withdraw'), ...tryEntries }),
+  v.strictObject({ kind: v.literal('barrier.withdraw'), ...attemptFields }),
 ]);
 export type BarrierCommand = v.InferOutput<typeof commandSchema>;
 export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>['arrivals'][number];
@@ -118,7 +118,7 @@ export const topicOf = (id: string): string => `barrier/${id}`;
 
 export interface ArrivalStatement {
   readonly at: GenerationRef;
-  /** The barrier's random value. It prevents replay of the statement in another mesh, or after a change of homes. */
+  /** The barrier's random value. It prevents replay of the statement in another mesh, or after a change of locations. */
   readonly nonce: Uint8Array;
   readonly zone: string;
   readonly as: string;
@@ -126,7 +126,7 @@ export interface ArrivalStatement {
    * Increases with each attempt of the participant. A withdrawn attempt is void, even if another node relays it later.
    */
   readonly attempt: number;
-  /** The agreed time of signing, as the node estimates it. Absent only in logs of format 4: no node signs without it. */
+  /** The agreed time of signing, as the node estimates it. Only stored logs lack it: no node signs without it. */
   readonly time?: number | undefined;
 }
 

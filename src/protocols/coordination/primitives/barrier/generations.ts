@@ -5,7 +5,7 @@
  * Invariants:
  * - An arrival counts once per participant, however often and by whichever route it is submitted.
  * - A withdrawn attempt never counts afterwards.
- * - A node can renew or withdraw only its own arrivals. It cannot arrive for a participant whose home is another node.
+ * - A node can renew or withdraw only its own arrivals. It cannot arrive for a participant that lives elsewhere.
  * - A participant that renews its lease is not lost, even if other nodes report it.
  * - A participant that never arrived is lost once two nodes report it, so one false report cannot break a barrier.
  *
@@ -17,13 +17,13 @@ import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Answer } from '../../machine/context.ts';
 import { type GenerationRef, type Outcome, participantOf, tagOf } from './commands.ts';
-import type { Report } from './homes.ts';
+import { type BarrierConfig, type ExpectedParticipants, expectedOf } from './config.ts';
+import type { LocationReport } from './locations.ts';
 import { refused } from './refusals.ts';
-import { type BarrierTerms, expectedOf, type WhoIsAwaited } from './terms.ts';
 
 /** How many ended generations are kept. */
 export const maxEnded = 4;
-/** Maximum number of names listed when the terms do not name the participants. */
+/** Maximum number of names listed when the config does not name the participants. */
 const maxNamesGiven = 64;
 
 /** What the rules need of a `Map`. */
@@ -55,26 +55,26 @@ export interface Ended {
 }
 
 /** The part of a barrier whose size does not depend on its participants. */
-export interface Header extends Pick<BarrierTerms, 'onLost' | 'deadlineMs' | 'minimum' | 'leaseMs'> {
+export interface Header extends Pick<BarrierConfig, 'onLost' | 'deadlineMs' | 'minimum' | 'leaseMs'> {
   readonly id: string;
   /** A fencing token. A recreated barrier has a higher epoch than its predecessor. */
   readonly epoch: number;
-  readonly kind: WhoIsAwaited['kind'];
+  readonly kind: ExpectedParticipants['kind'];
   readonly expected: number;
-  /** Each arrival names it. It changes whenever the validators change a home. */
+  /** Each arrival names it. It changes whenever the validators change a location. */
   nonce: Uint8Array;
   generation: number;
   firstArrivalAt: number | undefined;
 }
 
-export function newHeader(id: string, terms: BarrierTerms, epoch: number, nonce: Uint8Array): Header {
-  const { who, onLost, deadlineMs, minimum, leaseMs } = terms;
+export function newHeader(id: string, config: BarrierConfig, epoch: number, nonce: Uint8Array): Header {
+  const { who, onLost, deadlineMs, minimum, leaseMs } = config;
   const settings = { kind: who.kind, expected: expectedOf(who), onLost, deadlineMs, minimum, leaseMs };
   return { id, epoch, ...settings, nonce, generation: 1, firstArrivalAt: undefined };
 }
 
 /** Returns the entries of `Generations.shares`. */
-export function sharesOf(who: WhoIsAwaited): readonly (readonly [string, number])[] {
+export function sharesOf(who: ExpectedParticipants): readonly (readonly [string, number])[] {
   if (who.kind === 'list') return who.agents.map((agent) => [agent, 1]);
   return who.kind === 'zones' ? who.zones : [];
 }
@@ -82,13 +82,13 @@ export function sharesOf(who: WhoIsAwaited): readonly (readonly [string, number]
 /** A subclass stores the state. An arrival reads and writes only its own entries, unless it ends the generation. */
 export abstract class Generations {
   abstract readonly header: Header;
-  /** How many participants are expected, by name or by zone, if the terms say so. */
+  /** How many participants are expected, by name or by zone, if the config says so. */
   abstract readonly shares: Entries<number>;
-  /** Keyed by agent if the terms name the participants, otherwise by node and name. */
+  /** Keyed by agent if the config names the participants, otherwise by node and name. */
   abstract readonly arrivals: Entries<Arrival>;
   /** Participants that arrived and whose lease then expired. */
   abstract readonly lapsed: Entries<Lapsed>;
-  /** How many of those two each zone has, if the terms have zones. */
+  /** How many of those two each zone has, if the config has zones. */
   abstract readonly arrivedIn: Entries<number>;
   abstract readonly lapsedIn: Entries<number>;
   /** Participants that never arrived and that two nodes reported lost. */
@@ -98,12 +98,12 @@ export abstract class Generations {
   /** The highest attempt that each participant withdrew in this generation. */
   abstract readonly withdrawn: Entries<number>;
   /** The tag of each participant's node. A name that no node knows as an agent has none. */
-  abstract readonly homes: Entries<string>;
-  /** By participant: the other homes that validators have seen. */
-  abstract readonly witnessed: Entries<readonly Report[]>;
+  abstract readonly locations: Entries<string>;
+  /** By participant: the other locations that validators have seen. */
+  abstract readonly locationReports: Entries<readonly LocationReport[]>;
 
   /** May take time in proportion to the participants. */
-  abstract terms(): BarrierTerms;
+  abstract config(): BarrierConfig;
   abstract endedOf(generation: number): Ended | undefined;
   /** Returns the time at which the first lease expires. */
   abstract nextLapse(): number | undefined;
@@ -138,8 +138,8 @@ export abstract class Generations {
     const { header } = this;
     const about = { id: header.id, agent: as };
     if (!this.#mayTakePart(as)) return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
-    const home = this.homes.get(as);
-    if (home !== undefined && home !== tagOf(node)) {
+    const location = this.locations.get(as);
+    if (location !== undefined && location !== tagOf(node)) {
       return refused('NOT_PERMITTED', { ...about, reason: 'lives-elsewhere' });
     }
     const key = this.keyOf(node, as);
@@ -174,28 +174,28 @@ export abstract class Generations {
     return this.header.kind === 'list' && this.shares.has(agent);
   }
 
-  /** Returns whether a node other than `home` waits in this participant's name. */
-  waitsElsewhere(agent: string, home: string): boolean {
+  /** Returns whether a node other than `location` waits in this participant's name. */
+  waitsElsewhere(agent: string, location: string): boolean {
     const present = this.arrivals.get(agent);
-    return present !== undefined && tagOf(present.node) !== home;
+    return present !== undefined && tagOf(present.node) !== location;
   }
 
-  /** Sets a participant's home. What another node did in its name no longer counts in this generation. */
-  moveHome(agent: string, home: string): void {
-    this.homes.set(agent, home);
-    if (this.waitsElsewhere(agent, home)) this.arrivals.delete(agent);
+  /** Sets a participant's location. What another node did in its name no longer counts in this generation. */
+  moveLocation(agent: string, location: string): void {
+    this.locations.set(agent, location);
+    if (this.waitsElsewhere(agent, location)) this.arrivals.delete(agent);
     this.lapsed.delete(agent);
   }
 
-  /** Changes a home as the validators have confirmed. Each node must compare the homes again before it arrives. */
-  confirmMove(agent: string, home: string): void {
-    this.moveHome(agent, home);
+  /** Changes a location as the validators have confirmed. Each node must compare them again before it arrives. */
+  confirmMove(agent: string, location: string): void {
+    this.moveLocation(agent, location);
     this.header.nonce = new Uint8Array(
       hash('sha256', this.header.nonce, 'buffer').subarray(0, this.header.nonce.length),
     );
   }
 
-  /** Returns whether the validators have changed a home since they gave out this nonce. */
+  /** Returns whether the validators have changed a location since they gave out this nonce. */
   hasMovedSince(nonce: Uint8Array | undefined): boolean {
     return nonce !== undefined && !sameBytes(nonce, this.header.nonce);
   }
@@ -282,7 +282,7 @@ export abstract class Generations {
   missing(): Pick<Outcome, 'missing' | 'missingUnnamed'> {
     const count = this.header.expected - this.arrivals.size;
     if (count === 0) return { missing: [], missingUnnamed: 0 };
-    const { who } = this.terms();
+    const { who } = this.config();
     if (who.kind === 'list') {
       return { missing: who.agents.filter((agent) => !this.arrivals.has(agent)), missingUnnamed: 0 };
     }
@@ -324,7 +324,7 @@ export abstract class Generations {
     return this.lapsedIn.entries().reduce((sum, [zone, lost]) => sum + Math.min(lost, this.#freeIn(zone) ?? 0), 0);
   }
 
-  /** Returns how many more participants may arrive from this zone, or undefined if the terms expect none from it. */
+  /** Returns how many more participants may arrive from this zone, or undefined if the config expects none from it. */
   #freeIn(zone: string): number | undefined {
     if (this.header.kind !== 'zones') return this.header.expected - this.arrivals.size;
     const share = this.shares.get(zone);

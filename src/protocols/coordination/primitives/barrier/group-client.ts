@@ -7,7 +7,7 @@ import type { Sent } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import type { Counting } from './barrier.ts';
+import type { MutableCounters } from './barrier.ts';
 import {
   type Announcement,
   announcementSchema,
@@ -20,11 +20,11 @@ import {
   type RelayedArrival,
   topicOf,
 } from './commands.ts';
+import type { BarrierConfig } from './config.ts';
 import { accepted, reasonIn } from './refusals.ts';
-import type { BarrierTerms } from './terms.ts';
 
 const standingSchema = v.variant('state', [
-  /** `moved`: the validators have changed a home since they gave out the nonce of this renewal. */
+  /** `moved`: the validators have changed a location since they gave out the nonce of this renewal. */
   v.object({ state: v.literal('gathering'), moved: v.optional(v.boolean()) }),
   v.object({ state: v.literal('over'), outcome: outcomeSchema }),
   /** The generation ended so long ago that its outcome is no longer stored. */
@@ -33,28 +33,28 @@ const standingSchema = v.variant('state', [
   v.object({ state: v.literal('absent') }),
   v.object({ state: v.literal('withdrawn') }),
 ]);
-export type Standing = v.InferOutput<typeof standingSchema>;
+export type ArrivalState = v.InferOutput<typeof standingSchema>;
 
 /** One attempt of a participant. */
-export interface Try {
+export interface Attempt {
   readonly at: GenerationRef;
   readonly as: string;
   readonly attempt: number;
 }
 
-/** An attempt, with the nonce that the barrier had when this node agreed with its homes. */
-export interface AgreedTry extends Try {
+/** An attempt, with the nonce that the barrier had when this node agreed with its locations. */
+export interface AttemptWithNonce extends Attempt {
   readonly nonce: Uint8Array;
 }
 
 /** The reply to an arrival: its status, or what to correct before the next attempt. */
 export type ArrivalAnswer =
-  | Standing
+  | ArrivalState
   | { readonly state: 'other-generation'; readonly generation: number }
   | { readonly state: 'old-attempt'; readonly attempt: number }
   | { readonly state: 'unknown-barrier' }
-  /** The validators have recorded another home for a participant than this node has agreed to. */
-  | { readonly state: 'other-home' };
+  /** The validators have recorded another location for a participant than this node has agreed to. */
+  | { readonly state: 'other-location' };
 
 const openedSchema = v.object({
   epoch: attemptSchema,
@@ -78,7 +78,7 @@ const statusSchema = v.object({
   last: v.nullable(outcomeSchema),
 });
 
-const sentences = {
+const errorMessages = {
   ALREADY_EXISTS: (data: ErrorData) =>
     `The barrier '${data['id']}' already exists with different terms: ${JSON.stringify(data['existing'])}, not ${JSON.stringify(data['wanted'])}. Use the same terms, or choose another id.`,
   NOT_PERMITTED: (data: ErrorData) =>
@@ -91,36 +91,39 @@ const sentences = {
 
 export class GroupClient {
   readonly #tools: CoordinationTools;
-  readonly #counters: Counting;
+  readonly #counters: MutableCounters;
 
-  constructor(tools: CoordinationTools, counters: Counting) {
+  constructor(tools: CoordinationTools, counters: MutableCounters) {
     this.#tools = tools;
     this.#counters = counters;
   }
 
   async open(
     id: string,
-    terms: BarrierTerms,
-    homes: readonly string[],
+    config: BarrierConfig,
+    locations: readonly string[],
     options: OrderingOptions,
   ): Promise<v.InferOutput<typeof openedSchema>> {
     const nonce = this.#tools.rng.bytes(16);
-    const answer = await this.#submit({ kind: 'barrier.open', id, terms, nonce, homes }, options);
-    return parseReply(openedSchema, accepted(answer, sentences));
+    const answer = await this.#submit({ kind: 'barrier.open', id, terms: config, nonce, homes: locations }, options);
+    return parseReply(openedSchema, accepted(answer, errorMessages));
   }
 
-  async arrive(arrival: AgreedTry & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
+  async arrive(
+    arrival: AttemptWithNonce & { readonly zone: string },
+    options: OrderingOptions,
+  ): Promise<ArrivalAnswer> {
     const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);
     if (!answer.ok && answer.code === 'NOT_FOUND') return { state: 'unknown-barrier' };
     const isElsewhere = !answer.ok && answer.data['reason'] === 'lives-elsewhere';
-    if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-home' };
+    if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-location' };
     if (!answer.ok && answer.code === 'CONFLICT') {
       const { generation, attempt, reason } = answer.data;
-      if (reason === 'homes') return { state: 'other-home' };
+      if (reason === 'homes') return { state: 'other-location' };
       if (typeof generation === 'number') return { state: 'other-generation', generation };
       if (typeof attempt === 'number') return { state: 'old-attempt', attempt };
     }
-    return parseReply(standingSchema, accepted(answer, sentences));
+    return parseReply(standingSchema, accepted(answer, errorMessages));
   }
 
   /** Submits several arrivals at once. `refused` holds the indexes of those that were not counted. */
@@ -128,21 +131,24 @@ export class GroupClient {
     readonly at: GenerationRef;
     readonly zone: string;
     readonly arrivals: readonly RelayedArrival[];
-  }): Promise<{ readonly standing: Standing; readonly refused: readonly number[] }> {
-    const value = accepted(await this.#submit({ kind: 'barrier.relay', ...batch }, {}), sentences);
-    return { standing: parseReply(standingSchema, value), refused: parseReply(relayedSchema, value).refused };
+  }): Promise<{ readonly status: ArrivalState; readonly refused: readonly number[] }> {
+    const value = accepted(await this.#submit({ kind: 'barrier.relay', ...batch }, {}), errorMessages);
+    return { status: parseReply(standingSchema, value), refused: parseReply(relayedSchema, value).refused };
   }
 
-  renew(renewal: AgreedTry & { readonly lost: readonly string[] }, options: OrderingOptions): Promise<Standing> {
-    return this.#standing({ kind: 'barrier.renew', ...renewal }, options);
+  renew(
+    renewal: AttemptWithNonce & { readonly lost: readonly string[] },
+    options: OrderingOptions,
+  ): Promise<ArrivalState> {
+    return this.#submitForState({ kind: 'barrier.renew', ...renewal }, options);
   }
 
-  report(at: GenerationRef, lost: readonly string[]): Promise<Standing> {
-    return this.#standing({ kind: 'barrier.report', at, lost }, {});
+  report(at: GenerationRef, lost: readonly string[]): Promise<ArrivalState> {
+    return this.#submitForState({ kind: 'barrier.report', at, lost }, {});
   }
 
-  withdraw(place: Try, options: OrderingOptions): Promise<Standing> {
-    return this.#standing({ kind: 'barrier.withdraw', ...place }, options);
+  withdraw(attempt: Attempt, options: OrderingOptions): Promise<ArrivalState> {
+    return this.#submitForState({ kind: 'barrier.withdraw', ...attempt }, options);
   }
 
   /**
@@ -153,7 +159,7 @@ export class GroupClient {
     this.#counters.toGroup += 1;
     try {
       const answer = await this.#tools.client.query({ kind: 'barrier.counted', at });
-      return parseReply(v.optional(countedSchema), accepted(answer, sentences));
+      return parseReply(v.optional(countedSchema), accepted(answer, errorMessages));
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#tools.onError(error, 'asking how a barrier ended');
       return undefined;
@@ -163,7 +169,7 @@ export class GroupClient {
   async status(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof statusSchema> | undefined> {
     this.#counters.toGroup += 1;
     const answer = await this.#tools.client.query({ kind: 'barrier.status', id }, options);
-    return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, sentences));
+    return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, errorMessages));
   }
 
   certify(at: GenerationRef): Promise<Certificate> {
@@ -171,21 +177,21 @@ export class GroupClient {
     return this.#tools.client.certify({ kind: 'barrier.counted', at });
   }
 
-  /** Subscribes to the outcomes of a barrier. Calls `onDoubt` when an event may have been missed. */
-  hear(id: string, { onEnd, onDoubt }: { onEnd(ended: Announcement): void; onDoubt(): void }): () => void {
+  /** Subscribes to the outcomes of a barrier. Calls `onGap` when an event may have been missed. */
+  subscribe(id: string, { onEnd, onGap }: { onEnd(ended: Announcement): void; onGap(): void }): () => void {
     return this.#tools.client.subscribe(topicOf(id), {
       onEvent: (payload) => {
         const checked = v.safeParse(announcementSchema, payload);
         if (checked.success) onEnd(checked.output);
-        else onDoubt();
+        else onGap();
       },
-      onGap: onDoubt,
+      onGap,
     });
   }
 
-  async #standing(command: Sent, options: OrderingOptions): Promise<Standing> {
+  async #submitForState(command: Sent, options: OrderingOptions): Promise<ArrivalState> {
     const answer = await this.#submit(command, options);
-    return isGone(answer) ? { state: 'forgotten' } : parseReply(standingSchema, accepted(answer, sentences));
+    return isGone(answer) ? { state: 'forgotten' } : parseReply(standingSchema, accepted(answer, errorMessages));
   }
 
   #submit(command: Sent, options: OrderingOptions): Promise<Answer> {

@@ -9,7 +9,6 @@ import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import { orderingArguments, orderingOptions } from '../../client/arguments.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { Attendance } from './attendance.ts';
 import type {
   ArriveOptions,
   Barrier,
@@ -17,12 +16,13 @@ import type {
   BarrierPassage,
   BarrierStatus,
   Barriers,
-  Counting,
+  MutableCounters,
 } from './barrier.ts';
+import { BarrierView } from './barrier-view.ts';
 import type { Outcome } from './commands.ts';
+import { checkId, configFromOptions, nameSchema } from './config.ts';
 import { GroupClient } from './group-client.ts';
-import { KnownBarrier } from './known-barrier.ts';
-import { checkId, nameSchema, termsFromOptions } from './terms.ts';
+import { BarrierWaiter } from './waiter.ts';
 import { type ZoneParts, ZoneRelay } from './zone-relay.ts';
 
 const arriveArguments = v.object({ as: v.optional(v.unknown()), ...orderingOptions });
@@ -40,7 +40,7 @@ const barrierNames: OptionNames<BarrierOptions> = {
 };
 
 export class OrderedBarriers implements Barriers {
-  readonly counters: Counting = {
+  readonly counters: MutableCounters = {
     toGroup: 0,
     toZone: 0,
     arrivedDirectly: 0,
@@ -68,7 +68,7 @@ export class OrderedBarriers implements Barriers {
     const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
-    const known = new KnownBarrier(options.id, termsFromOptions(options), this.#group, this.#tools);
+    const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#tools);
     known.vanished(); // Records which agents are registered now.
     await known.reopen(how);
     return {
@@ -84,7 +84,7 @@ export class OrderedBarriers implements Barriers {
     this.#relay?.stop();
   }
 
-  async #arrive(barrier: KnownBarrier, options: ArriveOptions): Promise<BarrierPassage> {
+  async #arrive(barrier: BarrierView, options: ArriveOptions): Promise<BarrierPassage> {
     checkCall('arrive', arriveArguments, options);
     const as = this.#nameFor(barrier, options.as);
     const key = `${as}\0${barrier.id}`;
@@ -97,25 +97,25 @@ export class OrderedBarriers implements Barriers {
     }
     this.#waiting.add(key);
     try {
-      const attendance = new Attendance({
+      const waiter = new BarrierWaiter({
         tools: this.#tools,
         group: this.#group,
         barrier,
-        zone: barrier.terms.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
+        zone: barrier.config.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
         as,
         nextAttempt: (above) => this.#nextAttempt(above),
         counters: this.counters,
         stopping: this.#stopping.signal,
       });
-      return passageOf(barrier, await attendance.run(this.#tools.client.patience(options.timeoutMs), options.signal));
+      return passageOf(barrier, await waiter.run(this.#tools.client.patience(options.timeoutMs), options.signal));
     } finally {
       this.#waiting.delete(key);
     }
   }
 
-  #nameFor(barrier: KnownBarrier, as: string | undefined): string {
+  #nameFor(barrier: BarrierView, as: string | undefined): string {
     const { self } = this.#tools;
-    const { who } = barrier.terms;
+    const { who } = barrier.config;
     if (as === undefined) {
       if (who.kind !== 'list') return self;
       const [own, another] = barrier.own(self);
@@ -124,12 +124,12 @@ export class OrderedBarriers implements Barriers {
       throw invalidName(barrier, `${why} on this node`);
     }
     if (!v.is(nameSchema, as)) throw invalidName(barrier, 'a name has 1 to 256 characters');
-    const home = who.kind === 'list' ? this.#tools.locate(as)?.node : undefined;
-    if (home === undefined || home === self) return as;
+    const location = who.kind === 'list' ? this.#tools.locate(as)?.node : undefined;
+    if (location === undefined || location === self) return as;
     throw new QuorateError(
       'NOT_PERMITTED',
-      `'${as}' lives on ${this.#tools.nameOf(home)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
-      { id: barrier.id, agent: as, node: home, reason: 'lives-elsewhere' },
+      `'${as}' lives on ${this.#tools.nameOf(location)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
+      { id: barrier.id, agent: as, node: location, reason: 'lives-elsewhere' },
     );
   }
 
@@ -142,8 +142,8 @@ export class OrderedBarriers implements Barriers {
     return this.#attempt;
   }
 
-  async #reportLost(barrier: KnownBarrier, agent: string): Promise<void> {
-    if (barrier.terms.who.kind !== 'list' || !barrier.terms.who.agents.includes(agent)) {
+  async #reportLost(barrier: BarrierView, agent: string): Promise<void> {
+    if (barrier.config.who.kind !== 'list' || !barrier.config.who.agents.includes(agent)) {
       throw new QuorateError(
         'INVALID_ARGUMENT',
         `'${agent}' is not named by the terms of the barrier '${barrier.id}', so it cannot be reported lost. Name its participants.`,
@@ -155,7 +155,7 @@ export class OrderedBarriers implements Barriers {
     await this.#group.report(at, [agent]);
   }
 
-  async #status(barrier: KnownBarrier, call: OrderingOptions): Promise<BarrierStatus> {
+  async #status(barrier: BarrierView, call: OrderingOptions): Promise<BarrierStatus> {
     checkCall('status', orderingArguments, call);
     let found = await this.#group.status(barrier.id, call);
     if (found === undefined || found.epoch !== barrier.at.epoch) {
@@ -188,7 +188,7 @@ const whyBroken: Readonly<Record<Outcome['reason'], string>> = {
   'below-minimum': 'too many participants are lost',
 };
 
-function passageOf(barrier: KnownBarrier, outcome: Outcome): BarrierPassage {
+function passageOf(barrier: BarrierView, outcome: Outcome): BarrierPassage {
   const { generation, opened, reason, arrived, missing, missingUnnamed, token } = outcome;
   if (opened) return { generation, arrived, missing, missingUnnamed, token };
   const names = missing.slice(0, 8).join(', ') + (missing.length > 8 ? ', …' : '');
@@ -200,7 +200,7 @@ function passageOf(barrier: KnownBarrier, outcome: Outcome): BarrierPassage {
   );
 }
 
-const invalidName = (barrier: KnownBarrier, why: string): QuorateError =>
+const invalidName = (barrier: BarrierView, why: string): QuorateError =>
   new QuorateError(
     'INVALID_ARGUMENT',
     `It is not clear which participant is arriving at the barrier '${barrier.id}': ${why}. Call arrive({ as: … }).`,

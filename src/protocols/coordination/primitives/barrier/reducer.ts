@@ -33,7 +33,7 @@ export class BarrierReducer implements RowReducer<BarrierCommand, BarrierQuery> 
     const answer = rules.apply(command, context.client);
     if (!answer.ok) return answer;
     rules.barrier?.save();
-    // A node opens the barrier before it arrives, also when others wait there. That adds at most a home for each name.
+    // A node opens the barrier before it arrives, also when others wait there. That adds only missing locations.
     if (command.kind === 'barrier.open' && !rules.hasCreated) context.waiveQuota();
     return answer;
   }
@@ -71,9 +71,9 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
     return this.barrier;
   }
 
-  protected create({ id, terms, nonce }: CommandOf<'barrier.open'>, epoch: number, client: NodeId): RowBarrier {
+  protected create({ id, terms: config, nonce }: CommandOf<'barrier.open'>, epoch: number, client: NodeId): RowBarrier {
     this.hasCreated = true;
-    this.barrier = RowBarrier.create(newHeader(id, terms, epoch, nonce), terms, client, this.context);
+    this.barrier = RowBarrier.create(newHeader(id, config, epoch, nonce), config, client, this.context);
     return this.barrier;
   }
 
@@ -86,13 +86,13 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
     barrier.setTimer(timer, at);
   }
 
-  protected override noteHomes(
+  protected override noteLocations(
     barrier: RowBarrier,
     agents: readonly string[],
-    homes: readonly string[],
+    locations: readonly string[],
     by: NodeId,
   ): number {
     this.context.worked(agents.length); // The machine charges only for the rows that are written.
-    return super.noteHomes(barrier, agents, homes, by);
+    return super.noteLocations(barrier, agents, locations, by);
   }
 }

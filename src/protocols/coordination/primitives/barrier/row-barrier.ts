@@ -1,13 +1,13 @@
-/** One barrier in rows: a header that each command reads, its terms, and its maps. All are charged to its creator. */
+/** One barrier in rows: a header that each command reads, its config, and its maps. All are charged to its creator. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext } from '../../machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../machine/rows.ts';
 import type { Outcome } from './commands.ts';
+import type { BarrierConfig } from './config.ts';
 import { type Arrival, type Ended, Generations, type Header, type Lapsed, maxEnded, sharesOf } from './generations.ts';
-import type { Report } from './homes.ts';
+import type { LocationReport } from './locations.ts';
 import { type Layout, type Owner, RowMap, type Slot, sweep } from './row-map.ts';
 import { type Timer, timerKey } from './rules.ts';
-import type { BarrierTerms } from './terms.ts';
 
 type Times = [d: number | undefined, l: number | undefined, f: number | undefined];
 type HeaderRow = readonly [
@@ -27,7 +27,7 @@ type Storage = readonly [creator: NodeId, serial: number, times: Times, slots: S
 type EndedRow = readonly [Outcome['reason'], missing: string[], missingUnnamed: number, token: number, arrivals: Slot];
 
 const headers = table<[id: string], HeaderRow>('barrier.header');
-const termsOf = table<[epoch: number], BarrierTerms>('barrier.terms');
+const configs = table<[epoch: number], BarrierConfig>('barrier.config');
 
 const arrivalLayout: Layout<Arrival> = {
   pack: ({ node, as, zone, attempt, until }) => [node, as, zone, attempt, until],
@@ -55,8 +55,8 @@ export class RowBarrier extends Generations implements Owner {
   readonly reported: RowMap<true>;
   readonly reports: RowMap<string>;
   readonly withdrawn: RowMap<number>;
-  readonly homes: RowMap<string>;
-  readonly witnessed: RowMap<readonly Report[]>;
+  readonly locations: RowMap<string>;
+  readonly locationReports: RowMap<readonly LocationReport[]>;
   /** By generation. */
   readonly #ended: RowMap<EndedRow>;
   readonly #context: RowContext | undefined;
@@ -86,10 +86,10 @@ export class RowBarrier extends Generations implements Owner {
     return new RowBarrier(header, rest, rows, context);
   }
 
-  static create(header: Header, terms: BarrierTerms, creator: NodeId, context: RowContext): RowBarrier {
+  static create(header: Header, config: BarrierConfig, creator: NodeId, context: RowContext): RowBarrier {
     const barrier = new RowBarrier(header, [creator, 0, [undefined, undefined, undefined], []], context.rows, context);
-    context.rows.put(termsOf, [header.epoch], terms, barrier.payer);
-    for (const [name, count] of sharesOf(terms.who)) barrier.shares.set(name, count);
+    context.rows.put(configs, [header.epoch], config, barrier.payer);
+    for (const [name, count] of sharesOf(config.who)) barrier.shares.set(name, count);
     return barrier;
   }
 
@@ -115,8 +115,8 @@ export class RowBarrier extends Generations implements Owner {
     this.reported = map(5);
     this.reports = map(6);
     this.withdrawn = map(7, { index: true });
-    this.homes = map(8);
-    this.witnessed = map(9);
+    this.locations = map(8);
+    this.locationReports = map(9);
     this.#ended = map(10);
   }
 
@@ -141,7 +141,7 @@ export class RowBarrier extends Generations implements Owner {
   /** Call it only at the last timer. */
   remove(): void {
     this.context.rows.delete(headers, [this.header.id]);
-    this.context.rows.delete(termsOf, [this.epoch]);
+    this.context.rows.delete(configs, [this.epoch]);
     sweep(this.context, this.payer, [this.epoch]);
   }
 
@@ -157,8 +157,8 @@ export class RowBarrier extends Generations implements Owner {
     if (at !== undefined) schedule({ at, key, kind }, this.payer);
   }
 
-  terms(): BarrierTerms {
-    return this.rows.get(termsOf, [this.epoch]) as BarrierTerms;
+  config(): BarrierConfig {
+    return this.rows.get(configs, [this.epoch]) as BarrierConfig;
   }
 
   endedOf(generation: number): Ended | undefined {

@@ -20,10 +20,10 @@ import {
   type RelayedArrival,
   topicOf,
 } from './commands.ts';
+import type { BarrierConfig } from './config.ts';
 import { type Arrival, Generations } from './generations.ts';
-import { addReport } from './homes.ts';
+import { addReport } from './locations.ts';
 import { refused } from './refusals.ts';
-import type { BarrierTerms } from './terms.ts';
 
 /** A barrier without waiting participants is removed after this time. */
 const forgetAfterMs = 3_600_000;
@@ -72,7 +72,7 @@ export abstract class BarrierRules<Stored extends Generations> {
       case 'barrier.relay':
         return this.#relay(barrier, command, client);
       case 'barrier.witness':
-        if (this.context.validators.includes(client)) return this.witness(barrier, command, client);
+        if (this.context.validators.includes(client)) return this.reportLocations(barrier, command, client);
         return refused('NOT_PERMITTED', { id: command.at.id, reason: 'not-a-validator' });
       case 'barrier.renew':
         return this.#renew(barrier, command, client);
@@ -96,50 +96,64 @@ export abstract class BarrierRules<Stored extends Generations> {
   }
 
   #open(command: CommandOf<'barrier.open'>, client: NodeId): Answer {
-    const { id, terms, homes } = command;
+    const { id, terms: config, homes: locations } = command;
     const { time } = this.context;
     const found = this.find(id);
-    const existing = found?.terms();
-    if (existing !== undefined && !sameTerms(existing, terms)) {
-      return refused('ALREADY_EXISTS', { id, existing, wanted: terms });
+    const existing = found?.config();
+    if (existing !== undefined && !sameConfig(existing, config)) {
+      return refused('ALREADY_EXISTS', { id, existing, wanted: config });
     }
     const barrier = found ?? this.create(command, this.context.nextToken(), client);
     if (!(barrier instanceof Generations)) return barrier;
     if (barrier.arrivals.size === 0) this.schedule(barrier, 'f', time + forgetAfterMs);
     const { epoch, nonce, generation } = barrier.header;
-    if (homes === undefined) return done({ epoch, nonce, generation });
-    const agents = terms.who.kind === 'list' ? terms.who.agents : [];
-    return done({ epoch, nonce, generation, time, disputed: this.noteHomes(barrier, agents, homes, client) });
+    if (locations === undefined) return done({ epoch, nonce, generation });
+    const agents = config.who.kind === 'list' ? config.who.agents : [];
+    return done({ epoch, nonce, generation, time, disputed: this.noteLocations(barrier, agents, locations, client) });
   }
 
-  /** Records the homes that are new. Returns the number of those that differ from the record afterwards. */
-  protected noteHomes(barrier: Stored, agents: readonly string[], homes: readonly string[], by: NodeId): number {
+  /** Records the locations that are new. Returns the number of those that differ from the record afterwards. */
+  protected noteLocations(
+    barrier: Stored,
+    agents: readonly string[],
+    locations: readonly string[],
+    by: NodeId,
+  ): number {
     const { time, worked, emit } = this.context;
     const disputed: [agent: string, recorded: string][] = [];
     for (const [index, agent] of agents.entries()) {
-      const home = homes[index] ?? '';
-      if (home === '') continue;
-      const recorded = barrier.homes.get(agent);
-      if (home === recorded) continue;
+      const location = locations[index] ?? '';
+      if (location === '') continue;
+      const recorded = barrier.locations.get(agent);
+      if (location === recorded) continue;
       worked(1);
       // Only the validators may remove an arrival, or use the space that is left.
-      const isFree = recorded === undefined && !barrier.waitsElsewhere(agent, home) && !this.isFull;
-      if (isFree) barrier.moveHome(agent, home);
+      const isFree = recorded === undefined && !barrier.waitsElsewhere(agent, location) && !this.isFull;
+      if (isFree) barrier.moveLocation(agent, location);
       else disputed.push([agent, recorded ?? '']);
     }
     if (disputed.length > 0) emit(disputeTopic, { at: barrier.at, by, time, homes: disputed.slice(0, maxDisputed) });
     return disputed.length;
   }
 
-  protected witness(barrier: Stored, { time, homes }: CommandOf<'barrier.witness'>, client: NodeId): Answer {
-    const { witnessed } = barrier;
-    this.context.worked(homes.length);
-    for (const [agent, home] of homes) {
-      if (home === '' || !barrier.isNamed(agent)) continue;
-      const seen = addReport(witnessed.get(agent) ?? [], [client, home, time], barrier.homes.get(agent), this.context);
-      if (seen === 'proved' || seen.length === 0) witnessed.delete(agent);
-      else witnessed.set(agent, seen);
-      if (seen === 'proved') barrier.confirmMove(agent, home);
+  protected reportLocations(
+    barrier: Stored,
+    { time, homes: locations }: CommandOf<'barrier.witness'>,
+    client: NodeId,
+  ): Answer {
+    const { locationReports } = barrier;
+    this.context.worked(locations.length);
+    for (const [agent, location] of locations) {
+      if (location === '' || !barrier.isNamed(agent)) continue;
+      const seen = addReport(
+        locationReports.get(agent) ?? [],
+        [client, location, time],
+        barrier.locations.get(agent),
+        this.context,
+      );
+      if (seen === 'proved' || seen.length === 0) locationReports.delete(agent);
+      else locationReports.set(agent, seen);
+      if (seen === 'proved') barrier.confirmMove(agent, location);
     }
     this.endOrSchedule(barrier);
     return done();
@@ -169,8 +183,8 @@ export abstract class BarrierRules<Stored extends Generations> {
     }
     const rejected: number[] = [];
     for (const [index, arrival] of arrivals.entries()) {
-      // The command's own signature covers the client's arrivals, but not the nonce, which matters if there are homes.
-      const isCovered = arrival.node === client && barrier.homes.size === 0;
+      // The command's own signature covers the client's arrivals, but not the nonce, which matters with locations.
+      const isCovered = arrival.node === client && barrier.locations.size === 0;
       const signed = isCovered || this.#isFreshlySigned(barrier, zone, arrival);
       const { node, as, attempt } = arrival;
       if (!signed || this.admit(barrier, { node, as, zone, attempt }) !== undefined) rejected.push(index);
@@ -298,4 +312,5 @@ function statusOf(barrier: Generations): Value {
   };
 }
 
-const sameTerms = (a: BarrierTerms, b: BarrierTerms): boolean => Buffer.compare(encodeValue(a), encodeValue(b)) === 0;
+const sameConfig = (a: BarrierConfig, b: BarrierConfig): boolean =>
+  Buffer.compare(encodeValue(a), encodeValue(b)) === 0;

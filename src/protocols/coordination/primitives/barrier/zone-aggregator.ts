@@ -10,7 +10,7 @@ import type { Timer } from '../../../../base/runtime/clock.ts';
 import { Allowances } from '../../../../p2p/limits/allowance.ts';
 import { encodeCertificate } from '../../certificates/certificate-codec.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import type { Counting } from './barrier.ts';
+import type { MutableCounters } from './barrier.ts';
 import {
   endedOf,
   type GenerationRef,
@@ -23,7 +23,7 @@ import type { GroupClient } from './group-client.ts';
 import { type ArriveFrame, maxZoneMessageBytes, type ZoneFrame } from './zone-frames.ts';
 
 /** Maximum number of generations aggregated at once. Further arrivals are refused. */
-const maxGatherings = 1_000;
+const maxBatches = 1_000;
 /** Maximum number of participants per node in one generation. */
 const maxPerNode = 256;
 /**
@@ -38,7 +38,7 @@ const commandsPerSecond = 50;
  */
 const forgetMs = 600_000;
 
-interface Gathering {
+interface Batch {
   readonly at: GenerationRef;
   /** The latest attempt of each participant, by node and name. */
   readonly entries: Map<string, RelayedArrival>;
@@ -63,13 +63,13 @@ const maxCertificateBytes = maxZoneMessageBytes - 64 * 1024;
 export interface AggregatorParts {
   readonly tools: CoordinationTools;
   readonly group: GroupClient;
-  readonly counters: Counting;
+  readonly counters: MutableCounters;
   readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
 }
 
 export class ZoneAggregator {
   readonly #parts: AggregatorParts;
-  readonly #gatherings = new Map<string, Gathering>();
+  readonly #batches = new Map<string, Batch>();
   readonly #refusals: Allowances;
   readonly #commands: Allowances;
 
@@ -80,33 +80,33 @@ export class ZoneAggregator {
   }
 
   onArrive(from: NodeId, frame: ArriveFrame): void {
-    const gathering = this.#admit(from, frame);
+    const batch = this.#admit(from, frame);
     const { at, as, attempt, time, signature } = frame;
-    if (gathering === undefined) {
+    if (batch === undefined) {
       this.#parts.counters.refused += 1;
       this.#parts.send(from, { t: 'refused', at, as, attempt });
       return;
     }
     const key = `${from}/${as}`;
-    if (gathering.entries.has(key)) this.#refusals.of(from).take(1);
-    gathering.entries.set(key, { node: from, as, attempt, time, signature: new Uint8Array(signature) });
-    gathering.unsent.add(key);
-    gathering.share = Math.max(gathering.share, frame.share);
+    if (batch.entries.has(key)) this.#refusals.of(from).take(1);
+    batch.entries.set(key, { node: from, as, attempt, time, signature: new Uint8Array(signature) });
+    batch.unsent.add(key);
+    batch.share = Math.max(batch.share, frame.share);
     this.#parts.send(from, { t: 'taken', at, as, attempt });
-    if (gathering.share > 0 && gathering.entries.size >= gathering.share) this.#flush(gathering);
-    else this.#flushWithin(gathering, frame.patienceMs);
+    if (batch.share > 0 && batch.entries.size >= batch.share) this.#flush(batch);
+    else this.#flushWithin(batch, frame.patienceMs);
   }
 
   stop(): void {
-    for (const gathering of [...this.#gatherings.values()]) this.#drop(gathering);
+    for (const batch of [...this.#batches.values()]) this.#drop(batch);
   }
 
-  #admit(from: NodeId, frame: ArriveFrame): Gathering | undefined {
+  #admit(from: NodeId, frame: ArriveFrame): Batch | undefined {
     if (frame.zone !== this.#parts.tools.zone || this.#refusals.of(from).left < 1) return undefined;
-    const known = this.#gatherings.get(keyOf(frame.at));
+    const known = this.#batches.get(keyOf(frame.at));
     // Further arrivals could hold the outcome back without end, or be mistaken for ones that it counted.
     if (known?.outcome !== undefined) return undefined;
-    if (known === undefined && this.#gatherings.size >= maxGatherings) return undefined;
+    if (known === undefined && this.#batches.size >= maxBatches) return undefined;
     if (known !== undefined && !known.entries.has(`${from}/${frame.as}`)) {
       const ofNode = [...known.entries.values()].filter(({ node }) => node === from).length;
       if (ofNode >= maxPerNode) return undefined;
@@ -118,9 +118,9 @@ export class ZoneAggregator {
     return known ?? this.#begin(frame.at);
   }
 
-  #begin(at: GenerationRef): Gathering {
+  #begin(at: GenerationRef): Batch {
     const { tools, group } = this.#parts;
-    const gathering: Gathering = {
+    const batch: Batch = {
       at,
       entries: new Map(),
       unsent: new Set(),
@@ -130,95 +130,95 @@ export class ZoneAggregator {
       share: 0,
       timer: undefined,
       flushAt: 0,
-      forget: tools.clock.after(forgetMs, () => this.#drop(gathering)),
-      unsubscribe: group.hear(at.id, {
+      forget: tools.clock.after(forgetMs, () => this.#drop(batch)),
+      unsubscribe: group.subscribe(at.id, {
         onEnd: (ended) => {
-          if (endedOf(ended) === keyOf(at)) void this.#conclude(gathering, ended.outcome);
+          if (endedOf(ended) === keyOf(at)) void this.#conclude(batch, ended.outcome);
         },
-        onDoubt: () => void this.#look(gathering),
+        onGap: () => void this.#queryOutcome(batch),
       }),
     };
-    this.#gatherings.set(keyOf(at), gathering);
-    return gathering;
+    this.#batches.set(keyOf(at), batch);
+    return batch;
   }
 
-  /** The least patient participant sets the time, so that no node can make the others wait. */
-  #flushWithin(gathering: Gathering, patienceMs: number): void {
+  /** The participant with the shortest delay sets the time, so that no node can make the others wait. */
+  #flushWithin(batch: Batch, delayMs: number): void {
     const { clock } = this.#parts.tools;
-    const flushAt = clock.now() + patienceMs;
-    if (gathering.timer !== undefined && gathering.flushAt <= flushAt) return;
-    gathering.timer?.cancel();
-    gathering.flushAt = flushAt;
-    gathering.timer = clock.after(patienceMs, () => this.#flush(gathering));
+    const flushAt = clock.now() + delayMs;
+    if (batch.timer !== undefined && batch.flushAt <= flushAt) return;
+    batch.timer?.cancel();
+    batch.flushAt = flushAt;
+    batch.timer = clock.after(delayMs, () => this.#flush(batch));
   }
 
-  #flush(gathering: Gathering): void {
-    gathering.timer?.cancel();
-    gathering.timer = undefined;
-    const keys = [...gathering.unsent];
-    gathering.unsent.clear();
+  #flush(batch: Batch): void {
+    batch.timer?.cancel();
+    batch.timer = undefined;
+    const keys = [...batch.unsent];
+    batch.unsent.clear();
     for (let from = 0; from < keys.length; from += maxRelayedArrivals) {
-      void this.#submit(gathering, keys.slice(from, from + maxRelayedArrivals));
+      void this.#submit(batch, keys.slice(from, from + maxRelayedArrivals));
     }
   }
 
-  async #submit(gathering: Gathering, keys: readonly string[]): Promise<void> {
-    const { at, entries } = gathering;
+  async #submit(batch: Batch, keys: readonly string[]): Promise<void> {
+    const { at, entries } = batch;
     const { zone } = this.#parts.tools;
     const arrivals = keys.flatMap((key) => entries.get(key) ?? []);
     this.#parts.counters.relayCommands += 1;
     this.#parts.counters.relayed += arrivals.length;
-    gathering.inFlight += 1;
+    batch.inFlight += 1;
     try {
-      const { standing, refused } = await this.#parts.group.relay({ at, zone, arrivals });
-      if (standing.state === 'over') gathering.outcome = standing.outcome;
-      for (const index of refused) this.#refuse(gathering, arrivals[index]);
+      const { status, refused } = await this.#parts.group.relay({ at, zone, arrivals });
+      if (status.state === 'over') batch.outcome = status.outcome;
+      for (const index of refused) this.#refuse(batch, arrivals[index]);
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#parts.tools.onError(error, 'relaying arrivals at a barrier');
-      for (const arrival of arrivals) this.#refuse(gathering, arrival);
+      for (const arrival of arrivals) this.#refuse(batch, arrival);
     }
-    gathering.inFlight -= 1;
-    if (gathering.outcome !== undefined) await this.#conclude(gathering, gathering.outcome);
+    batch.inFlight -= 1;
+    if (batch.outcome !== undefined) await this.#conclude(batch, batch.outcome);
   }
 
-  #refuse(gathering: Gathering, arrival: RelayedArrival | undefined): void {
+  #refuse(batch: Batch, arrival: RelayedArrival | undefined): void {
     if (arrival === undefined) return;
     this.#refusals.of(arrival.node).take(1);
     const key = `${arrival.node}/${arrival.as}`;
-    if (gathering.entries.get(key) !== arrival) return;
-    gathering.entries.delete(key);
+    if (batch.entries.get(key) !== arrival) return;
+    batch.entries.delete(key);
     const { node, as, attempt } = arrival;
-    this.#parts.send(node, { t: 'refused', at: gathering.at, as, attempt });
-    if (gathering.entries.size === 0) this.#drop(gathering);
+    this.#parts.send(node, { t: 'refused', at: batch.at, as, attempt });
+    if (batch.entries.size === 0) this.#drop(batch);
   }
 
-  async #look(gathering: Gathering): Promise<void> {
-    const ended = await this.#parts.group.counted(gathering.at);
-    if (ended !== undefined) await this.#conclude(gathering, ended.outcome);
+  async #queryOutcome(batch: Batch): Promise<void> {
+    const ended = await this.#parts.group.counted(batch.at);
+    if (ended !== undefined) await this.#conclude(batch, ended.outcome);
   }
 
   /**
    * Forwards the outcome, once it is known which arrivals the validators have counted. All other arrivals are refused
    * first, so that their participants arrive at the next generation instead of passing with this one.
    */
-  async #conclude(gathering: Gathering, outcome: Outcome): Promise<void> {
-    gathering.outcome = outcome;
-    const isDropped = this.#gatherings.get(keyOf(gathering.at)) !== gathering;
-    if (gathering.inFlight > 0 || gathering.isConcluded || isDropped) return;
-    gathering.isConcluded = true;
-    for (const key of gathering.unsent) this.#refuse(gathering, gathering.entries.get(key));
-    gathering.unsent.clear();
+  async #conclude(batch: Batch, outcome: Outcome): Promise<void> {
+    batch.outcome = outcome;
+    const isDropped = this.#batches.get(keyOf(batch.at)) !== batch;
+    if (batch.inFlight > 0 || batch.isConcluded || isDropped) return;
+    batch.isConcluded = true;
+    for (const key of batch.unsent) this.#refuse(batch, batch.entries.get(key));
+    batch.unsent.clear();
     const { tools, send } = this.#parts;
-    const nodes = new Set([...gathering.entries.values()].map(({ node }) => node));
-    const frame = { t: 'over', at: gathering.at, outcome } as const;
+    const nodes = new Set([...batch.entries.values()].map(({ node }) => node));
+    const frame = { t: 'over', at: batch.at, outcome } as const;
     // This node received the outcome from the validators, so it needs no certificate for itself.
     if (nodes.delete(tools.self)) send(tools.self, { ...frame, certificate: null });
     if (nodes.size > 0) {
-      const certificate = await this.#certificate(gathering.at);
+      const certificate = await this.#certificate(batch.at);
       for (const node of nodes) send(node, { ...frame, certificate });
     }
     // Only now, so that arrivals are refused until the outcome is sent.
-    this.#drop(gathering);
+    this.#drop(batch);
   }
 
   /**
@@ -234,11 +234,11 @@ export class ZoneAggregator {
     }
   }
 
-  #drop(gathering: Gathering): void {
-    gathering.timer?.cancel();
-    gathering.timer = undefined;
-    gathering.forget.cancel();
-    gathering.unsubscribe();
-    if (this.#gatherings.get(keyOf(gathering.at)) === gathering) this.#gatherings.delete(keyOf(gathering.at));
+  #drop(batch: Batch): void {
+    batch.timer?.cancel();
+    batch.timer = undefined;
+    batch.forget.cancel();
+    batch.unsubscribe();
+    if (this.#batches.get(keyOf(batch.at)) === batch) this.#batches.delete(keyOf(batch.at));
   }
 }

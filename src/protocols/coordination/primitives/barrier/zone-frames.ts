@@ -2,8 +2,8 @@
 import * as v from 'valibot';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import { bytes, frameAs, whole } from '../../machine/shapes.ts';
-import { atSchema, nonceSchema, outcomeSchema, signatureSchema, tryEntries } from './commands.ts';
-import { maxParticipants, nameSchema } from './terms.ts';
+import { atSchema, attemptFields, nonceSchema, outcomeSchema, signatureSchema } from './commands.ts';
+import { maxParticipants, nameSchema } from './config.ts';
 
 /** Maximum size of a sent or received message, in bytes. */
 export const maxZoneMessageBytes = 256 * 1024;
@@ -12,7 +12,7 @@ const frameSchema = v.variant('t', [
   /** Asks the aggregator to relay this participant's arrival to the validators. */
   v.strictObject({
     t: v.literal('arrive'),
-    ...tryEntries,
+    ...attemptFields,
     nonce: nonceSchema,
     zone: nameSchema,
     time: whole(),
@@ -23,9 +23,9 @@ const frameSchema = v.variant('t', [
     patienceMs: whole(0, 60_000),
   }),
   /** Reply: the aggregator will relay the arrival. */
-  v.strictObject({ t: v.literal('taken'), ...tryEntries }),
+  v.strictObject({ t: v.literal('taken'), ...attemptFields }),
   /** Reply: the arrival was not relayed. The participant must contact the validators directly. */
-  v.strictObject({ t: v.literal('refused'), ...tryEntries }),
+  v.strictObject({ t: v.literal('refused'), ...attemptFields }),
   /** Reply: the outcome of the generation. Without a certificate it is only a hint to query the validators. */
   v.strictObject({
     t: v.literal('over'),

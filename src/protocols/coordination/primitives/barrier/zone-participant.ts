@@ -11,7 +11,8 @@ import type { Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
 import { decodeCertificate } from '../../certificates/certificate-codec.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import type { Counting } from './barrier.ts';
+import type { MutableCounters } from './barrier.ts';
+import type { BarrierView } from './barrier-view.ts';
 import {
   arrivalBytes,
   arrivalTag,
@@ -23,8 +24,7 @@ import {
   type Outcome,
   participantOf,
 } from './commands.ts';
-import type { AgreedTry, GroupClient, Try } from './group-client.ts';
-import type { KnownBarrier } from './known-barrier.ts';
+import type { Attempt, AttemptWithNonce, GroupClient } from './group-client.ts';
 import { Mailbox } from './mailbox.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
@@ -36,19 +36,19 @@ const answerMs = 250;
 const distrustMs = 60_000;
 /** How long the aggregator waits for more arrivals if the expected number is unknown, in milliseconds. */
 const unknownShareMs = 5;
-const maxPatienceMs = 1_000;
+const maxBatchDelayMs = 1_000;
 const maxRemembered = 64;
 
 /** `verifyCertificate` with the mesh's trust. Returns what a certificate proves, or throws `CERTIFICATE_INVALID`. */
 export type CheckCertificate = (certificate: Certificate) => { readonly query: Value; readonly statement: Value };
 
-/** The outcome, `taken` (the aggregator accepted the arrival), or `alone` (contact the validators directly). */
-export type ZoneNews = Outcome | 'taken' | 'alone';
+/** The outcome, `taken` (the aggregator accepted the arrival), or `bypass` (contact the validators directly). */
+export type AggregatorReply = Outcome | 'taken' | 'bypass';
 
 /** An attempt that was sent to an aggregator. */
-export interface RelayedTry extends Try {
+export interface RelayedAttempt extends Attempt {
   readonly by: NodeId;
-  readonly mailbox: Mailbox<ZoneNews>;
+  readonly mailbox: Mailbox<AggregatorReply>;
   /** True once the aggregator has accepted the arrival. */
   isTaken: boolean;
 }
@@ -59,15 +59,15 @@ export interface ParticipantParts {
   readonly aggregator: (barrier: string) => NodeId;
   readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
   readonly check: CheckCertificate;
-  readonly counters: Counting;
+  readonly counters: MutableCounters;
 }
 
 export class ZoneParticipant {
   readonly #parts: ParticipantParts;
   readonly #clock: Clock;
-  readonly #waiting = new Set<RelayedTry>();
+  readonly #waiting = new Set<RelayedAttempt>();
   readonly #distrusted = new Map<NodeId, number>();
-  readonly #doubted = new Set<NodeId>();
+  readonly #suspected = new Set<NodeId>();
   readonly #asking = new Set<string>();
 
   constructor(parts: ParticipantParts) {
@@ -80,9 +80,9 @@ export class ZoneParticipant {
   }
 
   /** Notes that an aggregator did not forward an outcome. The first time is tolerated: it may have been in flight. */
-  doubt(node: NodeId): void {
-    if (this.#doubted.delete(node)) this.distrust(node);
-    else if (this.#doubted.size < maxRemembered) this.#doubted.add(node);
+  suspect(node: NodeId): void {
+    if (this.#suspected.delete(node)) this.distrust(node);
+    else if (this.#suspected.size < maxRemembered) this.#suspected.add(node);
   }
 
   distrust(node: NodeId): void {
@@ -92,24 +92,28 @@ export class ZoneParticipant {
   }
 
   /** Sends the arrival to the aggregator. Returns undefined if the aggregator does not accept it promptly. */
-  async arrive(arrival: AgreedTry, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
+  async arrive(
+    arrival: AttemptWithNonce,
+    barrier: BarrierView,
+    signal: AbortSignal,
+  ): Promise<RelayedAttempt | undefined> {
     const by = this.#parts.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
-    const relayed: RelayedTry = { ...arrival, by, mailbox: new Mailbox(this.#clock), isTaken: false };
+    const relayed: RelayedAttempt = { ...arrival, by, mailbox: new Mailbox(this.#clock), isTaken: false };
     this.#waiting.add(relayed);
     let isTaken = false;
     try {
       const isSent = this.#parts.send(by, this.#frame(arrival, barrier));
-      const news = isSent ? await relayed.mailbox.next(answerMs, signal) : undefined;
-      if (typeof news === 'object') relayed.mailbox.put(news);
-      isTaken = news !== undefined && news !== 'alone';
+      const reply = isSent ? await relayed.mailbox.next(answerMs, signal) : undefined;
+      if (typeof reply === 'object') relayed.mailbox.put(reply);
+      isTaken = reply !== undefined && reply !== 'bypass';
       return isTaken ? relayed : undefined;
     } finally {
       if (!isTaken) this.leave(relayed);
     }
   }
 
-  leave(relayed: RelayedTry): void {
+  leave(relayed: RelayedAttempt): void {
     this.#waiting.delete(relayed);
   }
 
@@ -118,7 +122,7 @@ export class ZoneParticipant {
       if (waiting.by !== from || waiting.as !== as || waiting.attempt !== attempt || keyOf(waiting.at) !== keyOf(at))
         continue;
       waiting.isTaken = t === 'taken';
-      waiting.mailbox.put(t === 'taken' ? 'taken' : 'alone');
+      waiting.mailbox.put(t === 'taken' ? 'taken' : 'bypass');
       // An outcome that follows is for the node's other participants. It must not replace the refusal.
       if (t === 'refused') this.leave(waiting);
     }
@@ -132,7 +136,7 @@ export class ZoneParticipant {
     if (concerned.length === 0) return;
     // If this node is the aggregator, the outcome came directly from the validators.
     if (from === this.#parts.tools.self) {
-      this.#doubted.delete(from);
+      this.#suspected.delete(from);
       for (const { mailbox } of concerned) mailbox.put(frame.outcome);
       return;
     }
@@ -141,21 +145,21 @@ export class ZoneParticipant {
       void this.#ask(frame.at, concerned);
       return;
     }
-    this.#doubted.delete(from);
+    this.#suspected.delete(from);
     this.#deliverOutcome(concerned, ended);
   }
 
   onGone(node: NodeId): void {
-    for (const { by, mailbox } of this.#waiting) if (by === node) mailbox.put('alone');
+    for (const { by, mailbox } of this.#waiting) if (by === node) mailbox.put('bypass');
   }
 
-  #frame(arrival: AgreedTry, barrier: KnownBarrier): ZoneFrame {
+  #frame(arrival: AttemptWithNonce, barrier: BarrierView): ZoneFrame {
     const { tools } = this.#parts;
     const { time } = barrier;
     const signature = tools.sign(arrivalBytes({ ...arrival, zone: tools.zone, time }));
     const share = barrier.shareOf(tools.zone);
     // Short enough that the arrival is relayed before its first renewal.
-    const patienceMs = share === 0 ? unknownShareMs : Math.min(maxPatienceMs, Math.floor(barrier.renewMs / 4));
+    const patienceMs = share === 0 ? unknownShareMs : Math.min(maxBatchDelayMs, Math.floor(barrier.renewMs / 4));
     return { t: 'arrive', ...arrival, zone: tools.zone, time, signature, share, patienceMs };
   }
 
@@ -174,7 +178,7 @@ export class ZoneParticipant {
     return undefined;
   }
 
-  async #ask(at: GenerationRef, concerned: readonly RelayedTry[]): Promise<void> {
+  async #ask(at: GenerationRef, concerned: readonly RelayedAttempt[]): Promise<void> {
     const key = keyOf(at);
     if (this.#asking.has(key)) return;
     this.#asking.add(key);
@@ -184,12 +188,12 @@ export class ZoneParticipant {
   }
 
   /** An arrival that was not counted goes to the validators directly, and so to a later generation. */
-  #deliverOutcome(concerned: readonly RelayedTry[], { outcome, counted }: Counted): void {
+  #deliverOutcome(concerned: readonly RelayedAttempt[], { outcome, counted }: Counted): void {
     const tags = new Set(counted);
     for (const waiting of concerned) {
       if (!this.#waiting.has(waiting)) continue;
       const tag = arrivalTag(participantOf(this.#parts.tools.self, waiting.as), waiting.attempt);
-      waiting.mailbox.put(tags.has(tag) ? outcome : 'alone');
+      waiting.mailbox.put(tags.has(tag) ? outcome : 'bypass');
     }
   }
 }

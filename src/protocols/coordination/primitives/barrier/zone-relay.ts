@@ -1,7 +1,7 @@
 /** Connects a node's participant and aggregator roles to the link of its zone. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import type { Counting } from './barrier.ts';
+import type { MutableCounters } from './barrier.ts';
 import type { GroupClient } from './group-client.ts';
 import type { NetworkZoneLink } from './network-zone-link.ts';
 import { ZoneAggregator } from './zone-aggregator.ts';
@@ -16,13 +16,13 @@ export interface ZoneParts {
 export interface ZoneRelayParts extends ZoneParts {
   readonly tools: CoordinationTools;
   readonly group: GroupClient;
-  readonly counters: Counting;
+  readonly counters: MutableCounters;
 }
 
 export class ZoneRelay {
   readonly participant: ZoneParticipant;
   readonly #aggregator: ZoneAggregator;
-  readonly #counters: Counting;
+  readonly #counters: MutableCounters;
   readonly #link: NetworkZoneLink;
 
   constructor({ tools, group, counters, link, check }: ZoneRelayParts) {

@@ -41,10 +41,10 @@ export function toDecided(record: ProposalRecord): Decided | undefined {
 }
 
 function votesOf({ participants, proposal }: ProposalRecord): Vote[] {
-  const asItIs = decode(proposal);
+  const proposed = decode(proposal);
   return participants.flatMap(({ agent, node, vote }) => {
     if (vote === undefined) return [];
-    const value = vote.value === undefined ? asItIs : decode(vote.value);
+    const value = vote.value === undefined ? proposed : decode(vote.value);
     const { accept, at, reason } = vote;
     return [{ agent, node, accept, value: accept ? value : undefined, reason, at }];
   });

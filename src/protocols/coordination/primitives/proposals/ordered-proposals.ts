@@ -41,7 +41,7 @@ import type {
   ProposeOptions,
   Voter,
 } from './proposals.ts';
-import { fetchRecord, listOpen, sentences } from './reading.ts';
+import { errorMessages, fetchRecord, listOpen } from './queries.ts';
 import { accepted, refusalError } from './refusals.ts';
 import { castBallot, checkBallot, Voters } from './voters.ts';
 
@@ -83,7 +83,7 @@ export class OrderedProposals implements Proposals {
     const { client, clock, timeoutMs } = this.#tools;
     const until = clock.now() + deadlineMs + timeoutMs;
     try {
-      accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), sentences);
+      accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), errorMessages);
       return await this.#decided<Chosen>(id, until - clock.now(), signal, () => outcomeUnknown(id));
     } catch (error) {
       if (signal?.aborted === true) this.#withdraw(id);
@@ -128,7 +128,7 @@ export class OrderedProposals implements Proposals {
     checkCall('decision', decisionArguments, options, { id });
     const timeoutMs = this.#tools.client.patience(options.timeoutMs);
     if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
-    const decision = await this.#look<Chosen>(id, signal);
+    const decision = await this.#readDecision<Chosen>(id, signal);
     if (decision === undefined) throw stillOpen(id);
     return decision;
   }
@@ -150,15 +150,15 @@ export class OrderedProposals implements Proposals {
         const record = readRecord(payload);
         return record?.id === id ? this.#decision<Chosen>(record) : undefined;
       },
-      read: (over) => this.#look<Chosen>(id, over),
+      read: (over) => this.#readDecision<Chosen>(id, over),
       signal,
       deadline: { afterMs: timeoutMs, error: timedOut },
     });
   }
 
-  async #look<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
+  async #readDecision<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
     const record = await fetchRecord(this.#tools, id, { signal });
-    if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, sentences);
+    if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, errorMessages);
     return this.#decision<Chosen>(record);
   }
 
@@ -182,12 +182,12 @@ export class OrderedProposals implements Proposals {
     const located = participants.flatMap((given): Participant[] => {
       const { agent, weight = 1, node, zone } = typeof given === 'string' ? { agent: given } : given;
       const known = this.#tools.locate(agent);
-      const home = node ?? known?.node;
-      if (home === undefined) {
+      const location = node ?? known?.node;
+      if (location === undefined) {
         unknown.push(agent);
         return [];
       }
-      return [{ agent, node: home, zone: zone ?? known?.zone ?? unknownZone, weight }];
+      return [{ agent, node: location, zone: zone ?? known?.zone ?? unknownZone, weight }];
     });
     if (unknown.length === 0) return located;
     throw new QuorateError(

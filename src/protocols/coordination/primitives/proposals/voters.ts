@@ -11,12 +11,12 @@ import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import type { Following, RetryOptions } from '../../client/client.ts';
+import { type Following, isExpected, type RetryOptions } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
-import { fetchRecord, listOpen, sentences } from './reading.ts';
+import { errorMessages, fetchRecord, listOpen } from './queries.ts';
 import { accepted } from './refusals.ts';
 
 /** Polling interval for the list, in case events were lost. A guess, in milliseconds. */
@@ -102,8 +102,9 @@ export class Voters {
   async #consider(id: string): Promise<void> {
     try {
       await this.#askVoters(id);
-    } catch {
-      this.#following?.read(); // The full read reports the error if it persists.
+    } catch (error) {
+      if (!isExpected(error)) this.#report(error, `reading proposal '${id}'`);
+      this.#following?.read(); // The full read tries again.
     }
   }
 
@@ -184,7 +185,7 @@ export async function castBallot(
     ...(value === undefined ? {} : { value }),
     ...(reason === undefined ? {} : { reason }),
   };
-  accepted(await tools.client.repeat(command, options), sentences);
+  accepted(await tools.client.repeat(command, options), errorMessages);
 }
 
 /** Returns the ballot, or throws `INVALID_ARGUMENT` if it is invalid. It may come from plain JavaScript. */

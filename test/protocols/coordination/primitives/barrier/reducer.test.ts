@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { tagOf } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
-import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
+import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
 import { At, identityOf, nobody, Table } from './table.ts';
 
 const nodes = [0, 1, 2, 3, 4].map(identityOf);
@@ -335,7 +335,7 @@ describe('bounds', () => {
       for (let n = 0; n < 1_000; n++) table.open({ id: `idle${n}`, participants: 2 });
     }).toThrow(/"what":"storage"/);
     at.arrive(n0, 'x');
-    const reopen = { kind: 'barrier.open', id: 'b', terms: termsFromOptions(options), nonce: new Uint8Array(16) };
+    const reopen = { kind: 'barrier.open', id: 'b', terms: configFromOptions(options), nonce: new Uint8Array(16) };
     expect(table.submit(nobody, { ...reopen, homes: [n0, n1].map(tagOf) })).toMatchObject({ disputed: 0 });
     expect(at.arrive(n1, 'y')).toMatchObject({ outcome: { opened: true } });
     table.pass(3_599_999);

@@ -12,11 +12,11 @@ import {
 } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
 import {
   BarrierReducer,
   type VerifySignature,
 } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 export const verify: VerifySignature = (node, bytes, signature) => {
@@ -78,7 +78,12 @@ export class Table {
 
   open(options: Partial<BarrierOptions> & { readonly id?: string }, client: NodeId = nobody): number {
     const id = options.id ?? 'b';
-    const reply = this.submit(client, { kind: 'barrier.open', id, terms: termsFromOptions({ ...options, id }), nonce });
+    const reply = this.submit(client, {
+      kind: 'barrier.open',
+      id,
+      terms: configFromOptions({ ...options, id }),
+      nonce,
+    });
     if (typeof reply['epoch'] !== 'number') throw new Error(`not opened: ${JSON.stringify(reply)}`);
     return reply['epoch'];
   }

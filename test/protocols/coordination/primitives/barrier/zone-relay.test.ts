@@ -6,8 +6,8 @@ import type { Channel } from '../../../../../src/p2p/network.ts';
 import { encodeCertificate } from '../../../../../src/protocols/coordination/certificates/certificate-codec.ts';
 import type { Barrier, BarrierPassage } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
 import { zoneProtocol } from '../../../../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
-import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
 import {
   decodeZoneFrame,
   encodeZoneFrame,
@@ -533,7 +533,7 @@ describe('what comes from the zone', () => {
     const options = { id: 'b', participants, strategy: 'hierarchical', leaseMs: 600_000 } as const;
     const nonce = new Uint8Array(16);
     const [aggregator, liar] = north(zones) as [ZoneNode, ZoneNode];
-    const opening = { kind: 'barrier.open', id: 'b', terms: termsFromOptions(options), nonce };
+    const opening = { kind: 'barrier.open', id: 'b', terms: configFromOptions(options), nonce };
     zones.order.apply(encodePayload(opening, 1_024), liar.id);
     const time = Math.floor(zones.world.clock.wallNow());
     for (let n = 0; n < 600; n++) {

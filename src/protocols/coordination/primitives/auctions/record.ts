@@ -5,8 +5,8 @@ import type { Value } from '../../../../base/value.ts';
 import { bytes, node, whole as wholeFrom } from '../../machine/shapes.ts';
 import type { Bidder, BidReceipt } from './auctions.ts';
 import { idSchema } from './commands.ts';
+import { agentSchema, amountSchema, configSchema } from './config.ts';
 import { ranked, type StandingBid } from './outcome.ts';
-import { agentSchema, amountSchema, termsSchema } from './terms.ts';
 
 const whole = wholeFrom();
 const bidderSchema = v.strictObject({ agent: agentSchema, node });
@@ -41,14 +41,14 @@ export type OrderedResult = v.InferOutput<typeof resultSchema>;
 const shownEntries = {
   id: idSchema,
   opening: whole,
-  terms: termsSchema,
+  terms: configSchema,
   openedAt: whole,
   phase: phaseSchema,
   endsAt: whole,
   result: v.exactOptional(resultSchema),
 };
 
-const bookSchema = v.strictObject({
+const recordSchema = v.strictObject({
   ...shownEntries,
   opener: node,
   /** The current price of a Dutch auction. */
@@ -56,9 +56,9 @@ const bookSchema = v.strictObject({
   nextOrder: whole,
   entries: v.array(entrySchema),
 });
-type StoredBook = v.InferOutput<typeof bookSchema>;
+type StoredRecord = v.InferOutput<typeof recordSchema>;
 
-export interface Book extends Omit<StoredBook, 'entries'> {
+export interface AuctionRecord extends Omit<StoredRecord, 'entries'> {
   /** The current bid of each bidder, oldest first. Cleared on closing, when the result replaces it. */
   entries: Map<string, Entry>;
 }
@@ -69,22 +69,22 @@ export const bidderKey = (node: NodeId, agent: string): string => `${node}/${age
 export const bidderOf = ({ agent, node }: Bidder): Bidder => ({ agent, node });
 export const receiptOf = ({ agent, node, amount }: BidReceipt): BidReceipt => ({ agent, node, amount });
 
-export function standing(book: Book): StandingBid[] {
-  return [...book.entries.values()].flatMap(({ agent, node, order, amount }) =>
+export function standing(record: AuctionRecord): StandingBid[] {
+  return [...record.entries.values()].flatMap(({ agent, node, order, amount }) =>
     amount === undefined ? [] : [{ agent, node, order, amount }],
   );
 }
 
-export function leaderOf(book: Book): StandingBid | undefined {
-  return book.terms.mechanism === 'english' ? ranked(standing(book))[0] : undefined;
+export function leaderOf(record: AuctionRecord): StandingBid | undefined {
+  return record.terms.mechanism === 'english' ? ranked(standing(record))[0] : undefined;
 }
 
 /** Returns the lowest amount that can lead or win now. */
-export function minimumOf(book: Book): number {
-  const { terms } = book;
-  if (terms.mechanism === 'dutch') return book.price;
+export function minimumOf(record: AuctionRecord): number {
+  const { terms } = record;
+  if (terms.mechanism === 'dutch') return record.price;
   if (terms.mechanism !== 'english') return terms.reserve;
-  const leader = leaderOf(book);
+  const leader = leaderOf(record);
   return leader === undefined ? terms.startPrice : leader.amount + terms.increment;
 }
 
@@ -96,36 +96,39 @@ export const viewSchema = v.strictObject({
 });
 export type AuctionView = v.InferOutput<typeof viewSchema>;
 
-export function viewOf(book: Book): AuctionView {
-  const { opener: _, price: __, nextOrder: ___, entries, ...shown } = book;
-  const leader = leaderOf(book);
+export function viewOf(record: AuctionRecord): AuctionView {
+  const { opener: _, price: __, nextOrder: ___, entries, ...shown } = record;
+  const leader = leaderOf(record);
   return {
     ...shown,
     bids: [...entries.values()].map((entry) => ({
       ...bidderOf(entry),
       ...(entry.amount === undefined ? {} : { amount: entry.amount }),
     })),
-    minimum: minimumOf(book),
+    minimum: minimumOf(record),
     ...(leader === undefined ? {} : { leader: receiptOf(leader) }),
   };
 }
 
-export function statementOf(book: Book, result: OrderedResult): Value {
-  const { id, opening, terms } = book;
+export function statementOf(record: AuctionRecord, result: OrderedResult): Value {
+  const { id, opening, terms } = record;
   const { resource, mechanism, reserve } = terms;
   return { auction: id, opening, resource, mechanism, reserve, ...result };
 }
 
 export const snapshotSchema = v.strictObject({
   /** In opening order. */
-  auctions: v.array(bookSchema),
+  auctions: v.array(recordSchema),
   /** The ids of the closed auctions, in closing order. */
   finished: v.array(idSchema),
 });
 
-export const bookSnapshot = ({ entries, ...rest }: Book): StoredBook => ({ ...rest, entries: [...entries.values()] });
+export const recordSnapshot = ({ entries, ...rest }: AuctionRecord): StoredRecord => ({
+  ...rest,
+  entries: [...entries.values()],
+});
 
-export const bookFrom = ({ entries, ...rest }: StoredBook): Book => ({
+export const recordFrom = ({ entries, ...rest }: StoredRecord): AuctionRecord => ({
   ...rest,
   entries: new Map(entries.map((entry) => [bidderKey(entry.node, entry.agent), entry])),
 });

@@ -1,4 +1,4 @@
-/** A validator's part in disputes about the homes of participants (`homes.ts`). */
+/** A validator's part in disputes about the locations of participants (`locations.ts`). */
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { isExpected } from '../../client/client.ts';
@@ -6,20 +6,20 @@ import type { CoordinationTools } from '../../client/tools.ts';
 import { disputeSchema, disputeTopic, tagOf } from './commands.ts';
 
 /** Answers disputes from the local registry, until the returned function is called. */
-export function witnessHomes({ client, locate, onError }: CoordinationTools): () => void {
+export function reportLocations({ client, locate, onError }: CoordinationTools): () => void {
   /** One answer at a time for each disputing node, so that none can flood the validators or crowd out the others. */
   const answering = new Set<NodeId>();
   return client.subscribe(disputeTopic, {
     onEvent(dispute) {
       if (!v.is(disputeSchema, dispute) || answering.has(dispute.by)) return;
-      const homes = dispute.homes.flatMap(([agent, recorded]) => {
+      const locations = dispute.homes.flatMap(([agent, recorded]) => {
         const node = locate(agent)?.node;
         return node === undefined || tagOf(node) === recorded ? [] : [[agent, tagOf(node)]];
       });
-      if (homes.length === 0) return;
+      if (locations.length === 0) return;
       answering.add(dispute.by);
       client
-        .submit({ kind: 'barrier.witness', at: dispute.at, time: dispute.time, homes })
+        .submit({ kind: 'barrier.witness', at: dispute.at, time: dispute.time, homes: locations })
         .catch((error: unknown) => {
           if (!isExpected(error)) onError(error, 'reporting where the participants of a barrier live');
         })

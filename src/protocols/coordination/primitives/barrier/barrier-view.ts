@@ -1,4 +1,4 @@
-/** This node's view of a barrier: its terms and its next generation. A stale view only costs a round trip. */
+/** This node's view of a barrier: its config and its next generation. A stale view only costs a round trip. */
 
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -7,20 +7,20 @@ import { pause } from '../../../../base/runtime/clock.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools, KnownAgent } from '../../client/tools.ts';
 import { type GenerationRef, tagOf } from './commands.ts';
+import { type BarrierConfig, shareOf } from './config.ts';
 import type { GroupClient } from './group-client.ts';
-import { type BarrierTerms, shareOf } from './terms.ts';
 
-/** The pauses before a disputed home is checked again, in milliseconds. */
+/** The pauses before a disputed location is checked again, in milliseconds. */
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
-/** How often the homes are compared with the registry while participants wait, in milliseconds. */
+/** How often the locations are compared with the registry while participants wait, in milliseconds. */
 const watchMs = 500;
 
 type Registration = Pick<KnownAgent, 'node' | 'claimedAt'>;
 
-export class KnownBarrier {
+export class BarrierView {
   readonly id: string;
-  readonly terms: BarrierTerms;
+  readonly config: BarrierConfig;
   /** The renewal interval of an arrival, in milliseconds. It is a third of the lease, to tolerate lost renewals. */
   readonly renewMs: number;
   readonly #group: GroupClient;
@@ -29,20 +29,20 @@ export class KnownBarrier {
   #epoch = 0;
   #generation = 0;
   #nonce = new Uint8Array(0);
-  /** The registrations whose homes the validators last accepted from this node. Empty during a dispute. */
+  /** The registrations whose locations the validators last accepted from this node. Empty during a dispute. */
   #agreed: readonly (Registration | undefined)[] = [];
-  /** True if the validators have changed a home since then. That counts even if no participant is registered. */
-  #isDoubted = false;
+  /** True if the validators have changed a location since then. That counts even if no participant is registered. */
+  #isStale = false;
   /** Agreed time minus the local monotonic clock. */
   #timeOffset = 0;
   #nextTimeCheck = 0;
   #watchers = 0;
   #watching: AbortController | undefined;
 
-  constructor(id: string, terms: BarrierTerms, group: GroupClient, tools: CoordinationTools) {
+  constructor(id: string, config: BarrierConfig, group: GroupClient, tools: CoordinationTools) {
     this.id = id;
-    this.terms = terms;
-    this.renewMs = Math.floor(terms.leaseMs / 3);
+    this.config = config;
+    this.renewMs = Math.floor(config.leaseMs / 3);
     this.#group = group;
     this.#tools = tools;
   }
@@ -72,23 +72,23 @@ export class KnownBarrier {
 
   /** Creates the barrier unless it exists, and refreshes this view. */
   async reopen(options: OrderingOptions): Promise<void> {
-    const homes = this.#registrations().map((one) => one?.node);
-    const tags = homes.map((node) => (node === undefined ? '' : tagOf(node)));
-    const { epoch, nonce, generation, time, disputed } = await this.#group.open(this.id, this.terms, tags, options);
+    const locations = this.#registrations().map((one) => one?.node);
+    const tags = locations.map((node) => (node === undefined ? '' : tagOf(node)));
+    const { epoch, nonce, generation, time, disputed } = await this.#group.open(this.id, this.config, tags, options);
     if (epoch < this.#epoch) return;
     this.#timeOffset = time - this.#tools.clock.now();
     // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
-    const accepted = this.#registrations().map((one, index) => (one?.node === homes[index] ? one : undefined));
+    const accepted = this.#registrations().map((one, index) => (one?.node === locations[index] ? one : undefined));
     this.#agreed = disputed === 0 ? accepted : [];
-    this.#isDoubted = false;
+    this.#isStale = false;
     if (epoch > this.#epoch) this.#generation = 0;
     this.#epoch = epoch;
     this.#nonce = new Uint8Array(nonce);
     this.begin(generation);
   }
 
-  /** Waits until the validators have the same home as the local registry for each participant that it knows. */
-  async agreeOnHomes(signal: AbortSignal): Promise<void> {
+  /** Waits until the validators have the same location as the local registry for each participant that it knows. */
+  async agreeOnLocations(signal: AbortSignal): Promise<void> {
     const { client, clock, rng } = this.#tools;
     const backoff = new Backoff(rng, firstPauseMs, longestPauseMs);
     while (!this.isAgreed) {
@@ -99,7 +99,7 @@ export class KnownBarrier {
 
   /** Compares registrations, not only nodes: an agent may have moved away and back, and the record only away. */
   get isAgreed(): boolean {
-    if (this.#isDoubted) return false;
+    if (this.#isStale) return false;
     return this.#registrations().every((one, index) => {
       const agreed = this.#agreed[index];
       return one === undefined || (one.node === agreed?.node && one.claimedAt === agreed.claimedAt);
@@ -107,9 +107,9 @@ export class KnownBarrier {
   }
 
   /** Tells the validators of participants that move or appear, until each caller has called the returned function. */
-  watchHomes(): () => void {
+  watchLocations(): () => void {
     this.#watchers += 1;
-    if (this.#watchers === 1 && this.terms.who.kind === 'list') {
+    if (this.#watchers === 1 && this.config.who.kind === 'list') {
       this.#watching = new AbortController();
       void this.#watch(this.#watching.signal);
     }
@@ -123,7 +123,7 @@ export class KnownBarrier {
     while (!signal.aborted) {
       try {
         await pause(this.#tools.clock, watchMs, signal);
-        await this.agreeOnHomes(signal);
+        await this.agreeOnLocations(signal);
       } catch (error) {
         // The participants learn from their own commands what is wrong with the validators.
         if (!signal.aborted && !(error instanceof QuorateError)) this.#tools.onError(error, 'watching a barrier');
@@ -131,13 +131,13 @@ export class KnownBarrier {
     }
   }
 
-  /** Notes that the validators have changed a home. */
-  doubtHomes(): void {
-    this.#isDoubted = true;
+  /** Notes that the validators have changed a location. */
+  invalidateLocations(): void {
+    this.#isStale = true;
   }
 
   #registrations(): (Registration | undefined)[] {
-    const { who } = this.terms;
+    const { who } = this.config;
     return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)) : [];
   }
 
@@ -151,7 +151,7 @@ export class KnownBarrier {
 
   /** Returns the named participants that have disappeared from the registry. */
   vanished(): string[] {
-    const { who } = this.terms;
+    const { who } = this.config;
     if (who.kind !== 'list') return [];
     return who.agents.filter((agent) => {
       if (this.#tools.locate(agent) === undefined) return this.#seen.has(agent);
@@ -161,13 +161,13 @@ export class KnownBarrier {
   }
 
   own(self: NodeId): string[] {
-    const { who } = this.terms;
+    const { who } = this.config;
     return who.kind === 'list' ? who.agents.filter((agent) => this.#tools.locate(agent)?.node === self) : [];
   }
 
   /** Returns the number of participants expected from a zone, or 0 if that is unknown. */
   shareOf(zone: string): number {
-    const { who } = this.terms;
+    const { who } = this.config;
     if (who.kind === 'list') return who.agents.filter((agent) => this.#tools.locate(agent)?.zone === zone).length;
     return shareOf(who, zone) ?? 0;
   }

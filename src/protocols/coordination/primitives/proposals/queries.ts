@@ -17,7 +17,7 @@ export async function fetchRecord(
 ): Promise<ProposalRecord | undefined> {
   const answer = await tools.client.query({ kind: 'proposals.get', id }, options);
   if (!answer.ok && answer.code === 'NOT_FOUND') return undefined;
-  return parseReply(recordSchema, accepted(answer, sentences));
+  return parseReply(recordSchema, accepted(answer, errorMessages));
 }
 
 /** Returns the ids of up to `limit` open proposals, oldest first. `prefix` selects by the start of the id. */
@@ -52,7 +52,7 @@ const notPermitted: Readonly<Record<string, string>> = {
   'not-the-proposer': 'another node proposed it. Withdraw it there',
 };
 
-export const sentences: ErrorMessages = {
+export const errorMessages: ErrorMessages = {
   NOT_FOUND: (data) => `${about(data)} does not exist. Check the id. Decisions are kept for up to ten minutes.`,
   ALREADY_EXISTS: (data) =>
     `${about(data)} already exists with different terms. Choose another id, or ask for its decision.`,

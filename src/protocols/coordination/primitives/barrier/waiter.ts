@@ -11,42 +11,42 @@ import { firstOf } from '../../../../base/runtime/waiting.ts';
 import { isRetryable } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import type { Counting } from './barrier.ts';
+import type { MutableCounters } from './barrier.ts';
+import type { BarrierView } from './barrier-view.ts';
 import { type Announcement, endedOf, type GenerationRef, keyOf, maxReports, type Outcome } from './commands.ts';
-import type { ArrivalAnswer, GroupClient, Standing } from './group-client.ts';
-import type { KnownBarrier } from './known-barrier.ts';
+import type { ArrivalAnswer, ArrivalState, GroupClient } from './group-client.ts';
 import { Mailbox } from './mailbox.ts';
 import type { ZoneParticipant } from './zone-participant.ts';
 
 /** How long a participant that gives up waits for its withdrawal to be confirmed, in milliseconds. */
 const withdrawMs = 1_000;
 
-export interface AttendanceParts {
+export interface WaiterParts {
   readonly tools: CoordinationTools;
   readonly group: GroupClient;
-  readonly barrier: KnownBarrier;
+  readonly barrier: BarrierView;
   /** Undefined for a flat barrier. */
   readonly zone: ZoneParticipant | undefined;
   readonly as: string;
   readonly nextAttempt: (above: number) => number;
-  readonly counters: Counting;
+  readonly counters: MutableCounters;
   /** Aborts when the mesh stops. */
   readonly stopping: AbortSignal;
 }
 
-export class Attendance {
-  readonly #parts: AttendanceParts;
+export class BarrierWaiter {
+  readonly #parts: WaiterParts;
   readonly #over = new AbortController();
-  readonly #persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
-  readonly #place: { at: GenerationRef; attempt: number };
-  /** The nonce that the barrier had when this node agreed with its homes. */
+  readonly #retryOptions = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
+  readonly #current: { at: GenerationRef; attempt: number };
+  /** The nonce that the barrier had when this node agreed with its locations. */
   #nonce: Uint8Array;
   /** The validators may have recorded an arrival of this participant. */
   #mayBeRecorded = false;
 
-  constructor(parts: AttendanceParts) {
+  constructor(parts: WaiterParts) {
     this.#parts = parts;
-    this.#place = { at: parts.barrier.at, attempt: parts.nextAttempt(0) };
+    this.#current = { at: parts.barrier.at, attempt: parts.nextAttempt(0) };
     this.#nonce = parts.barrier.nonce;
   }
 
@@ -63,8 +63,8 @@ export class Attendance {
     const timer = tools.clock.after(timeoutMs, () => this.#over.abort(timedOut));
     signal.addEventListener('abort', () => this.#over.abort(signal.reason), { signal: this.#over.signal });
     try {
-      const outcome = await this.#attend();
-      barrier.after(this.#place.at);
+      const outcome = await this.#wait();
+      barrier.after(this.#current.at);
       return outcome;
     } catch (error) {
       // After a timeout or abort, report that reason instead of the error that it caused.
@@ -76,14 +76,14 @@ export class Attendance {
     }
   }
 
-  async #attend(): Promise<Outcome> {
+  async #wait(): Promise<Outcome> {
     await this.#moveToCurrent();
-    const stopWatching = this.#parts.barrier.watchHomes();
+    const stopWatching = this.#parts.barrier.watchLocations();
     try {
       for (;;) {
         const outcome = (await this.#throughZone()) ?? (await this.#direct());
         if (outcome !== undefined) return outcome;
-        this.#place.attempt = this.#parts.nextAttempt(this.#place.attempt);
+        this.#current.attempt = this.#parts.nextAttempt(this.#current.attempt);
       }
     } finally {
       stopWatching();
@@ -93,8 +93,8 @@ export class Attendance {
   /** Chooses the current generation, once no other node can arrive there for an agent that this node knows. */
   async #moveToCurrent(): Promise<void> {
     const { barrier } = this.#parts;
-    while (!barrier.isAgreed) await barrier.agreeOnHomes(this.#over.signal);
-    this.#place.at = barrier.at;
+    while (!barrier.isAgreed) await barrier.agreeOnLocations(this.#over.signal);
+    this.#current.at = barrier.at;
     this.#nonce = barrier.nonce;
   }
 
@@ -105,24 +105,24 @@ export class Attendance {
     const { zone, barrier, as, tools } = this.#parts;
     if (zone === undefined) return undefined;
     this.#mayBeRecorded = true;
-    const relayed = await zone.arrive({ ...this.#place, as, nonce: this.#nonce }, barrier, this.#over.signal);
+    const relayed = await zone.arrive({ ...this.#current, as, nonce: this.#nonce }, barrier, this.#over.signal);
     if (relayed === undefined) return undefined;
     try {
       for (;;) {
-        const heard = await relayed.mailbox.next(barrier.renewMs, this.#over.signal);
-        if (heard === 'alone') return undefined;
-        if (typeof heard === 'object') return heard;
-        const standing = await this.#renew();
+        const received = await relayed.mailbox.next(barrier.renewMs, this.#over.signal);
+        if (received === 'bypass') return undefined;
+        if (typeof received === 'object') return received;
+        const status = await this.#renew();
         // By now the aggregator should have relayed the arrival, or forwarded the outcome.
-        if (standing?.state === 'absent') zone.distrust(relayed.by);
-        if (standing?.state === 'over') {
-          zone.doubt(relayed.by);
+        if (status?.state === 'absent') zone.distrust(relayed.by);
+        if (status?.state === 'over') {
+          zone.suspect(relayed.by);
           // It may never have relayed the arrival. The participant then belongs to a later generation.
-          if (!(await tools.client.retry((within) => this.#wasCounted(within), this.#persistence))) return undefined;
+          if (!(await tools.client.retry((within) => this.#wasCounted(within), this.#retryOptions))) return undefined;
         }
-        const outcome = this.#outcomeOf(standing);
+        const outcome = this.#outcomeOf(status);
         if (outcome !== undefined) return outcome;
-        if (standing?.state !== 'gathering' || !zone.isAggregator(relayed.by, barrier.id)) return undefined;
+        if (status?.state !== 'gathering' || !zone.isAggregator(relayed.by, barrier.id)) return undefined;
       }
     } finally {
       zone.leave(relayed);
@@ -134,25 +134,25 @@ export class Attendance {
     const { group, barrier, zone } = this.#parts;
     // The relayed arrival may have been refused for its time.
     if (zone !== undefined) barrier.checkTime();
-    const mailbox = new Mailbox<Announcement | 'look'>(this.#parts.tools.clock);
+    const mailbox = new Mailbox<Announcement | 'gap'>(this.#parts.tools.clock);
     // Subscribe before arriving, so that the outcome cannot be missed.
-    const unsubscribe = group.hear(barrier.id, {
+    const unsubscribe = group.subscribe(barrier.id, {
       onEnd: (ended) => mailbox.put(ended),
-      onDoubt: () => mailbox.put('look'),
+      onGap: () => mailbox.put('gap'),
     });
     try {
-      let standing: Standing | undefined = await this.#submit();
+      let status: ArrivalState | undefined = await this.#submit();
       for (;;) {
-        const outcome = this.#outcomeOf(standing);
+        const outcome = this.#outcomeOf(status);
         if (outcome !== undefined) return outcome;
-        if (standing?.state === 'absent') return undefined;
-        const heard = await mailbox.next(barrier.renewMs, this.#over.signal);
-        if (typeof heard === 'object') {
+        if (status?.state === 'absent') return undefined;
+        const received = await mailbox.next(barrier.renewMs, this.#over.signal);
+        if (typeof received === 'object') {
           // The event may belong to an earlier generation.
-          if (endedOf(heard) === keyOf(this.#place.at)) return heard.outcome;
+          if (endedOf(received) === keyOf(this.#current.at)) return received.outcome;
           continue;
         }
-        standing = await this.#renew();
+        status = await this.#renew();
       }
     } finally {
       unsubscribe();
@@ -160,21 +160,21 @@ export class Attendance {
   }
 
   /** Submits the arrival, and retries until the validators answer. */
-  async #submit(): Promise<Standing> {
+  async #submit(): Promise<ArrivalState> {
     const { barrier, tools, counters } = this.#parts;
     counters.arrivedDirectly += 1;
     for (;;) {
-      const answer = await tools.client.retry((within) => this.#arrive(within), this.#persistence);
+      const answer = await tools.client.retry((within) => this.#arrive(within), this.#retryOptions);
       if (answer.state === 'other-generation') {
         barrier.begin(answer.generation);
         await this.#moveToCurrent();
       } else if (answer.state === 'old-attempt') {
-        this.#place.attempt = this.#parts.nextAttempt(answer.attempt);
+        this.#current.attempt = this.#parts.nextAttempt(answer.attempt);
       } else if (answer.state === 'unknown-barrier') {
         await barrier.reopen({ signal: this.#over.signal });
         await this.#moveToCurrent();
-      } else if (answer.state === 'other-home') {
-        barrier.doubtHomes();
+      } else if (answer.state === 'other-location') {
+        barrier.invalidateLocations();
         await this.#moveToCurrent();
       } else return answer;
     }
@@ -185,7 +185,7 @@ export class Attendance {
     const before = this.#mayBeRecorded;
     this.#mayBeRecorded = true;
     try {
-      return await group.arrive({ ...this.#place, as, zone: tools.zone, nonce: this.#nonce }, options);
+      return await group.arrive({ ...this.#current, as, zone: tools.zone, nonce: this.#nonce }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;
       if (!mayHaveRun) this.#mayBeRecorded = before;
@@ -199,14 +199,14 @@ export class Attendance {
   }
 
   /** Renews the arrival. Resolves with undefined if there was no reply; the next renewal tries again. */
-  async #renew(): Promise<Standing | undefined> {
+  async #renew(): Promise<ArrivalState | undefined> {
     const { group, barrier, as } = this.#parts;
     const lost = barrier.vanished().slice(0, maxReports);
     try {
-      const renewal = { ...this.#place, as, lost, nonce: barrier.nonce };
-      const standing = await group.renew(renewal, { signal: this.#over.signal, timeoutMs: barrier.renewMs });
-      if (standing.state === 'gathering' && standing.moved) barrier.doubtHomes();
-      return standing;
+      const renewal = { ...this.#current, as, lost, nonce: barrier.nonce };
+      const status = await group.renew(renewal, { signal: this.#over.signal, timeoutMs: barrier.renewMs });
+      if (status.state === 'gathering' && status.moved) barrier.invalidateLocations();
+      return status;
     } catch (error) {
       this.#over.signal.throwIfAborted();
       if (isRetryable(error)) return undefined;
@@ -214,11 +214,11 @@ export class Attendance {
     }
   }
 
-  #outcomeOf(standing: Standing | undefined): Outcome | undefined {
-    if (standing?.state === 'over') return standing.outcome;
-    if (standing?.state !== 'forgotten') return undefined;
+  #outcomeOf(status: ArrivalState | undefined): Outcome | undefined {
+    if (status?.state === 'over') return status.outcome;
+    if (status?.state !== 'forgotten') return undefined;
     const { id } = this.#parts.barrier;
-    const { generation } = this.#place.at;
+    const { generation } = this.#current.at;
     throw new QuorateError(
       'UNKNOWN_OUTCOME',
       `Generation ${generation} of the barrier '${id}' ended while this process was not watching, and its outcome is no longer stored. See the status of the barrier, and arrive again.`,
@@ -236,25 +236,25 @@ export class Attendance {
     const withdrawal = this.#withdraw(timedOut !== undefined);
     // A caller that aborts does not wait. The withdrawal continues in the background.
     if (timedOut === undefined) throw reason;
-    const standing = await withdrawal;
-    if (standing?.state === 'over') {
-      this.#parts.barrier.after(this.#place.at);
-      return standing.outcome;
+    const status = await withdrawal;
+    if (status?.state === 'over') {
+      this.#parts.barrier.after(this.#current.at);
+      return status.outcome;
     }
     throw new QuorateError(timedOut.code, timedOut.message, {
       ...timedOut.data,
-      withdrawn: standing !== undefined,
+      withdrawn: status !== undefined,
     });
   }
 
   /** Withdraws the arrival. With `confirm`, returns an outcome only if its generation counted this participant. */
-  async #withdraw(confirm: boolean): Promise<Standing | undefined> {
+  async #withdraw(confirm: boolean): Promise<ArrivalState | undefined> {
     const { group, as, tools } = this.#parts;
     const options = { timeoutMs: Math.min(withdrawMs, tools.timeoutMs) };
     try {
-      const standing = await group.withdraw({ ...this.#place, as }, options);
-      const isUncounted = confirm && standing.state === 'over' && !(await this.#wasCounted(options));
-      return isUncounted ? { state: 'withdrawn' } : standing;
+      const status = await group.withdraw({ ...this.#current, as }, options);
+      const isUncounted = confirm && status.state === 'over' && !(await this.#wasCounted(options));
+      return isUncounted ? { state: 'withdrawn' } : status;
     } catch (error) {
       // The arrival is no longer renewed, so its lease will expire.
       if (!(error instanceof QuorateError)) tools.onError(error, 'withdrawing from a barrier');

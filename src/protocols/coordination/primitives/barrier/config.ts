@@ -1,4 +1,4 @@
-/** The terms of a barrier in canonical form, so that equal terms have equal bytes. */
+/** The config of a barrier in canonical form, so that equal configs have equal bytes. */
 import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { byKey } from '../../../../base/collections/sorted.ts';
@@ -50,9 +50,9 @@ const whoSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('count'), count: countSchema }),
   v.strictObject({ kind: v.literal('zones'), zones: zonesSchema }),
 ]);
-export type WhoIsAwaited = v.InferOutput<typeof whoSchema>;
+export type ExpectedParticipants = v.InferOutput<typeof whoSchema>;
 
-export const termsSchema = v.pipe(
+export const configSchema = v.pipe(
   v.strictObject({
     who: whoSchema,
     strategy: v.picklist(['flat', 'hierarchical']),
@@ -61,28 +61,28 @@ export const termsSchema = v.pipe(
     minimum: countSchema,
     leaseMs: whole(minLeaseMs, maxSpanMs),
   }),
-  v.check((terms) => terms.minimum <= expectedOf(terms.who), 'minimum is more than all participants'),
+  v.check((config) => config.minimum <= expectedOf(config.who), 'minimum is more than all participants'),
 );
 
-export type BarrierTerms = v.InferOutput<typeof termsSchema>;
+export type BarrierConfig = v.InferOutput<typeof configSchema>;
 
-export function expectedOf(who: WhoIsAwaited): number {
+export function expectedOf(who: ExpectedParticipants): number {
   if (who.kind === 'list') return who.agents.length;
   if (who.kind === 'count') return who.count;
   return who.zones.reduce((sum, [, count]) => sum + count, 0);
 }
 
-/** Returns the number of participants expected from a zone, or undefined if the terms do not specify it. */
-export function shareOf(who: WhoIsAwaited, zone: string): number | undefined {
+/** Returns the number of participants expected from a zone, or undefined if the config does not specify it. */
+export function shareOf(who: ExpectedParticipants, zone: string): number | undefined {
   return who.kind === 'zones' ? who.zones.find(([name]) => name === zone)?.[1] : undefined;
 }
 
-export function termsFromOptions(options: BarrierOptions): BarrierTerms {
+export function configFromOptions(options: BarrierOptions): BarrierConfig {
   const { participants, perZone } = options;
   if ((participants === undefined) === (perZone === undefined)) {
     throw invalid(options.id, 'give either participants (names, or how many) or perZone');
   }
-  const terms = {
+  const config = {
     who:
       perZone !== undefined
         ? { kind: 'zones', zones: Object.entries(perZone).sort(byKey) }
@@ -95,10 +95,10 @@ export function termsFromOptions(options: BarrierOptions): BarrierTerms {
     minimum: options.minimum ?? 1,
     leaseMs: options.leaseMs ?? defaultLeaseMs,
   };
-  if (options.minimum !== undefined && terms.onLost !== 'proceed') {
+  if (options.minimum !== undefined && config.onLost !== 'proceed') {
     throw invalid(options.id, "minimum requires onLost: 'proceed'");
   }
-  return checked(termsSchema, terms, `The barrier '${options.id}' cannot be created`);
+  return checked(configSchema, config, `The barrier '${options.id}' cannot be created`);
 }
 
 export function checkId(id: unknown): asserts id is string {

@@ -3,20 +3,20 @@ import { describe, expect, test } from 'vitest';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { tagOf } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
+import { reportLocations } from '../../../../../src/protocols/coordination/primitives/barrier/location-reporter.ts';
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { termsFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/terms.ts';
-import { witnessHomes } from '../../../../../src/protocols/coordination/primitives/barrier/witness.ts';
 import { simulateMesh } from '../../../../../src/testing.ts';
 import { SharedOrder, settle } from '../../local-tools.ts';
 import { At, identityOf, Table, verify } from './table.ts';
 
 const [validator, ada, bo, liar] = [identityOf(1), identityOf(2), identityOf(3), identityOf(4)];
 const options = { id: 'b', participants: ['a', 'b'] };
-const opening = (homes: readonly (NodeId | undefined)[], given: Parameters<typeof termsFromOptions>[0] = options) => ({
+const opening = (homes: readonly (NodeId | undefined)[], given: Parameters<typeof configFromOptions>[0] = options) => ({
   kind: 'barrier.open',
   id: 'b',
-  terms: termsFromOptions(given),
+  terms: configFromOptions(given),
   nonce: new Uint8Array(16).fill(7),
   homes: homes.map((node) => (node === undefined ? '' : tagOf(node))),
 });
@@ -121,7 +121,7 @@ test('a node that opens the barrier first, with false homes, cannot make a parti
   const passage = first.arrive();
   await settle();
   expect(await first.status()).toMatchObject({ generation: 1, arrived: ['b'] });
-  witnessHomes(witness);
+  reportLocations(witness);
   await order.clock.advance(1_000);
   expect(await first.status()).toMatchObject({ generation: 1, arrived: ['a'] });
   const second = await new OrderedBarriers({ ...order.node(bo), locate }).barrier(options);
@@ -148,7 +148,7 @@ describe('a former home cannot arrive for an agent', () => {
     const register = (node: NodeId) => records.set('b', { node, zone: 'z', claimedAt: ++claims });
     const locate = (agent: string) => records.get(agent);
     if (first !== undefined) register(first);
-    witnessHomes({ ...order.node(validator), locate });
+    reportLocations({ ...order.node(validator), locate });
     const barriers = new OrderedBarriers({ ...order.node(ada), locate });
     const barrier = await barriers.barrier(options);
     const lie = (command: object) => order.apply(encodePayload(command, 1_024), liar.id);

@@ -1,6 +1,4 @@
-/**
- * The terms of an auction as stored in the ordered state, their validation, and the durations and prices they imply.
- */
+/** The config of an auction (`terms` on the wire and for users), its validation, durations and prices. */
 import * as v from 'valibot';
 import { wholeFrom } from '../../../../base/checks/arguments.ts';
 import { namesIn } from '../../client/arguments.ts';
@@ -44,13 +42,13 @@ const common = {
 
 export const mechanismSchema = v.picklist(['sealedBidSecondPrice', 'sealedBidFirstPrice', 'english', 'dutch']);
 
-const sealedTerms = v.strictObject({
+const sealedConfig = v.strictObject({
   mechanism: v.picklist(['sealedBidSecondPrice', 'sealedBidFirstPrice']),
   bidMs: duration,
   revealMs: duration,
   ...common,
 });
-const englishTerms = v.strictObject({
+const englishConfig = v.strictObject({
   mechanism: v.literal('english'),
   bidMs: duration,
   startPrice: amountSchema,
@@ -59,7 +57,7 @@ const englishTerms = v.strictObject({
   hardEndMs: duration,
   ...common,
 });
-const dutchTerms = v.strictObject({
+const dutchConfig = v.strictObject({
   mechanism: v.literal('dutch'),
   startPrice: amountSchema,
   stepBy: positive,
@@ -67,16 +65,16 @@ const dutchTerms = v.strictObject({
   ...common,
 });
 
-export const termNames = namesIn(sealedTerms, englishTerms, dutchTerms);
+export const configNames = namesIn(sealedConfig, englishConfig, dutchConfig);
 
-export type DutchTerms = v.InferOutput<typeof dutchTerms>;
-/** Terms with the resource as encoded bytes, which the reducer never decodes. */
-export type OrderedTerms = v.InferOutput<typeof sealedTerms> | v.InferOutput<typeof englishTerms> | DutchTerms;
+export type DutchConfig = v.InferOutput<typeof dutchConfig>;
+/** The resource is in encoded bytes, which the reducer never decodes. */
+export type AuctionConfig = v.InferOutput<typeof sealedConfig> | v.InferOutput<typeof englishConfig> | DutchConfig;
 
-export const termsSchema = v.pipe(
+export const configSchema = v.pipe(
   v.variant(
     'mechanism',
-    [sealedTerms, englishTerms, dutchTerms],
+    [sealedConfig, englishConfig, dutchConfig],
     "must be 'sealedBidSecondPrice', 'sealedBidFirstPrice', 'english' or 'dutch'",
   ),
   v.check(
@@ -92,19 +90,19 @@ export const termsSchema = v.pipe(
 );
 
 /** Returns the number of steps until the price reaches the reserve. */
-function dutchSteps({ startPrice, reserve, stepBy }: Pick<DutchTerms, 'startPrice' | 'reserve' | 'stepBy'>): number {
+function dutchSteps({ startPrice, reserve, stepBy }: Pick<DutchConfig, 'startPrice' | 'reserve' | 'stepBy'>): number {
   return Math.ceil((startPrice - reserve) / stepBy);
 }
 
 /** Returns the price after `elapsedMs` of agreed time. It is never below the reserve. */
-export function dutchPrice(terms: DutchTerms, elapsedMs: number): number {
+export function dutchPrice(terms: DutchConfig, elapsedMs: number): number {
   const steps = Math.floor(elapsedMs / terms.stepMs);
   if (steps >= dutchSteps(terms)) return terms.reserve;
   return Math.max(terms.reserve, terms.startPrice - steps * terms.stepBy);
 }
 
 /** Returns the maximum length of an auction in milliseconds, assuming that agreed time advances normally. */
-export function longestMs(terms: OrderedTerms): number {
+export function longestMs(terms: AuctionConfig): number {
   if (terms.mechanism === 'english') return terms.hardEndMs;
   if (terms.mechanism === 'dutch') return (dutchSteps(terms) + 1) * terms.stepMs;
   return terms.bidMs + terms.revealMs;
