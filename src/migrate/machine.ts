@@ -8,8 +8,12 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/coordination/machine/machine.ts';
 import { newestFormat } from '../protocols/coordination/machine/snapshot.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
-import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
+import {
+  formatMachineName,
+  StateMachinesReducer,
+} from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+import type { Members } from '../protocols/membership/membership.ts';
 import type { CommandContext } from '../protocols/pbft/application.ts';
 import type { RowTree } from '../storage/tree/row-tree.ts';
 import { declaredFormat } from './declaration.ts';
@@ -30,6 +34,13 @@ export class UpgradingMachine extends CoordinationMachine {
     return answer;
   }
 
+  /** Returns true if the group has moved to the newest format although this validator has not declared it. */
+  hasPassedOver(validator: NodeId): boolean {
+    const machines = this.inMemory('machines');
+    if (this.format < newestFormat || !(machines instanceof StateMachinesReducer)) return false;
+    return !machines.hasDeclared(validator, formatMachineName, newestFormat);
+  }
+
   protected override reducersFor(format: number): Reducers {
     return inFormat(format, this.#freshReducers());
   }
@@ -39,6 +50,15 @@ export class UpgradingMachine extends CoordinationMachine {
     const machines = this.inMemory('machines');
     return machines instanceof StateMachinesReducer ? declaredFormat(machines, validators, this.format) : 0;
   }
+}
+
+/**
+ * Returns true for a validator that the group has gone on without, unless it announces the group's format. With an
+ * earlier release it would replay the log in format 5, and give clients wrong answers.
+ */
+export function wouldDiverge(validator: NodeId, machine: CoordinationMachine, members: Pick<Members, 'get'>): boolean {
+  if (!(machine instanceof UpgradingMachine) || !machine.hasPassedOver(validator)) return false;
+  return (members.get(validator)?.formats?.state ?? 0) < machine.format;
 }
 
 /** Creates a validator's machine in its founding state. */

@@ -1,17 +1,14 @@
 /** Which reducers each earlier format has, and how their state becomes rows. */
 import * as v from 'valibot';
-import { isOnRows, type Reducers } from '../protocols/coordination/machine/machine.ts';
+import type { Value } from '../base/value.ts';
+import { isOnRows, type Reducers, RulesNotLoadedError } from '../protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
 import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
-import { convertJournal } from './format-5/journal/convert.ts';
-import { JournalReducer } from './format-5/journal/reducer.ts';
-import { convertMaps, MapReducer } from './format-5/maps.ts';
-import { convertTasks } from './format-5/tasks/convert.ts';
-import { TasksReducer } from './format-5/tasks/reducer.ts';
 import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
+import type * as Format5 from './format-5/reducers.ts';
 import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
@@ -26,18 +23,36 @@ const inMemoryUpTo6 = (today: Reducers): AnyReducer[] => [
   new MemoryNumberReducer(new SequenceReducer()),
 ];
 
-const inMemoryUpTo5 = (): AnyReducer[] => [new JournalReducer(), new MapReducer(), new TasksReducer()];
+let format5: typeof Format5 | undefined;
+
+/** Loads the code of format 5. A simulation does so first, because virtual time would run on meanwhile. */
+export async function loadFormat5(): Promise<void> {
+  format5 ??= await import('./format-5/reducers.ts');
+}
+
+/** Stands in for a reducer of format 5 in the founding state, of which every node takes a snapshot. */
+function notLoaded(name: string, empty?: Value): AnyReducer {
+  const fail = (): never => {
+    throw new RulesNotLoadedError(5);
+  };
+  const any = v.looseObject({ kind: v.string() });
+  const methods = { apply: fail, query: fail, restore: fail, snapshot: () => empty };
+  return { name, maxStateBytes: 0, commands: any, queries: any, ...methods };
+}
+
+const inMemoryUpTo5 = (): AnyReducer[] =>
+  format5?.reducers() ?? [notLoaded('journal'), notLoaded('map', []), notLoaded('tasks')];
 
 /** By the name of the reducer. */
 export const converters: Record<string, Converter> = {
   barrier: convertBarriers,
   counter: convertNumbers(new CounterReducer()),
   grant: convertGrants,
-  journal: convertJournal,
-  map: convertMaps,
+  journal: (...state) => format5?.converters.journal(...state),
+  map: (...state) => format5?.converters.map(...state),
   proposals: convertProposals,
   sequence: convertNumbers(new SequenceReducer()),
-  tasks: convertTasks,
+  tasks: (...state) => format5?.converters.tasks(...state),
 };
 
 /** Returns the reducers of a format, given fresh ones of today. */

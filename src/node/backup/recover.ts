@@ -7,7 +7,7 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { migrateFiles, withMachineForLog } from '../../migrate/format-1/load.ts';
+import { migrateFiles, withMachineForLog } from '../../migrate/load.ts';
 import {
   defineGroup,
   encodeDefinition,

@@ -6,7 +6,7 @@ import { createReducers } from '../../agents/reducers.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
-import { withMachineForLog } from '../../migrate/format-1/load.ts';
+import { withMachineForLog } from '../../migrate/load.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';

@@ -70,15 +70,13 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
   const { storage, notUpgraded = [], validators } = status;
   if (storage !== undefined) yield* ofUsage(storage, now, nameOf);
   const old = notUpgraded.filter((id) => validators.includes(id)).map(nameOf);
-  // While none is upgraded, nothing is half done. A new group is in that state for a moment.
-  if (old.length > 0 && old.length < validators.length) {
-    const waiting = storage === undefined ? 'large values and the quota wait' : 'what is new in this release waits';
-    const found = `${waiting} for the upgrade of these validators: ${old.sort().join(', ')}`;
-    yield warn(
-      'upgrade',
-      found,
-      'Upgrade and start them, one at a time. Until then, the former rules and limits apply.',
-    );
+  const those = `the upgrade of these validators: ${old.sort().join(', ')}`;
+  if (old.length > 0 && storage === undefined) {
+    yield fail('upgrade', `all commands wait for ${those}`, 'Upgrade and start them, or remove those that are gone.');
+  } else if (old.length > 0 && old.length < validators.length) {
+    // While all of them lag, nothing is half done.
+    const advice = 'Upgrade and start them, one at a time. Until then, the former rules and limits apply.';
+    yield warn('upgrade', `what is new in this release waits for ${those}`, advice);
   }
   const full = storage?.fullDisks?.filter((id) => validators.includes(id)) ?? [];
   if (full.length > 0) {

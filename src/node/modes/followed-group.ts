@@ -5,8 +5,8 @@ import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
 import { declareFormats } from '../../migrate/declaration.ts';
-import { migratingMachine } from '../../migrate/format-1/load.ts';
-import { createMachine } from '../../migrate/machine.ts';
+import { loadMachine } from '../../migrate/load.ts';
+import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
@@ -180,6 +180,7 @@ export class FollowedGroup<Custom> {
     const { identity, network, verifier = new SignatureVerifier(), defer } = this.#host;
     const { name, files, entries, founding, onMisbehaviour, protocolSuffix = '' } = this.#parts;
     const [verify, machines] = [verifyWith(verifier), this.#machines];
+    const freshReducers = () => createReducers(verify, machines);
     return new GroupOrdering({
       identity,
       meshName: name,
@@ -192,13 +193,9 @@ export class FollowedGroup<Custom> {
       nameOf: this.#nameOf,
       ensureConnected: this.#ensureConnected,
       makeMachine: (tree) => createMachine(verify, machines, tree),
-      makeMigratingMachine: (tree) =>
-        migratingMachine({
-          freshReducers: () => createReducers(verify, machines),
-          tree,
-          tools: this.#tools,
-          signal: this.#stopping.signal,
-        }),
+      loadMachine: (tree, met) =>
+        loadMachine({ freshReducers, tree, tools: this.#tools, signal: this.#stopping.signal }, met),
+      wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => files.openLog(definition),
       stores: files,
       memory: files.memory,

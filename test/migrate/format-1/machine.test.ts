@@ -8,7 +8,7 @@ import type { Value } from '../../../src/base/value.ts';
 import { endOfFormat1, MigratingMachine } from '../../../src/migrate/format-1/machine.ts';
 import { UpgradingMachine } from '../../../src/migrate/machine.ts';
 import { coordinationParameters } from '../../../src/protocols/coordination/machine/limits.ts';
-import { Format1Error } from '../../../src/protocols/coordination/machine/machine.ts';
+import { RulesNotLoadedError } from '../../../src/protocols/coordination/machine/machine.ts';
 import { foundingGroup } from '../../../src/protocols/pbft/group.ts';
 import { makeBatch, type Request } from '../../../src/protocols/pbft/messages.ts';
 import { createReplicated, executeBatch } from '../../../src/protocols/pbft/replicated.ts';
@@ -42,7 +42,7 @@ test('validators that restart anywhere, with either machine once format 1 has en
         const snapshot = restarting.machine.snapshot();
         restarting.machine = new UpgradingMachine(allReducers);
         if (index < end % planned.length) {
-          expect(() => restarting.machine.restore(snapshot)).toThrow(Format1Error);
+          expect(() => restarting.machine.restore(snapshot)).toThrow(RulesNotLoadedError);
           restarting.machine = new MigratingMachine(allReducers);
         }
         restarting.machine.restore(snapshot);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { backupDataDir, recoverDataDir } from '../../../src/admin.ts';
 import { createMesh, defineStateMachine } from '../../../src/index.ts';
-import { migrateFiles } from '../../../src/migrate/format-1/load.ts';
+import { migrateFiles } from '../../../src/migrate/load.ts';
 import { checkStoredFiles } from '../../../src/node/backup/stored-files.ts';
 import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { defineLedger, type Filled } from '../../releases/contents.ts';

@@ -23,6 +23,13 @@ if (existsSync(join(workerData.checkout, 'src/storage/chunk-file.ts'))) {
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/site/on-site.ts');
+// The sources of another commit may lack it.
+await import('../../../src/migrate/reducers.ts').then(
+  ({ loadFormat5 }) => loadFormat5?.(),
+  (error) => {
+    if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
+  },
+);
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();
 

@@ -4,7 +4,7 @@
  *
  * That costs one read for each group that the node follows, since a group's format never goes back.
  */
-import { QuorateError } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
@@ -125,3 +125,5 @@ const notConverted = (): QuorateError =>
     "The validators have not converted their state to the format of this release yet: each must run it once. Nothing was changed. Upgrade and start the remaining validators, or remove those that are gone; 'quorate doctor' names them.",
     { reason: 'not-converted' },
   );
+
+export const isNotConverted = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'not-converted';

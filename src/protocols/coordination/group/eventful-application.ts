@@ -7,7 +7,6 @@ import type { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts'
 import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type CoordinationMachine, type MachineEvent, rowsRootOf } from '../machine/machine.ts';
-import { rowsFormat } from '../machine/snapshot.ts';
 
 /** Created once, because a flood throws it many times. */
 const overShare = new Error('This peer has used up its share of the processor.');
@@ -51,11 +50,11 @@ export class EventfulApplication implements Application {
   }
 
   get isIncremental(): boolean {
-    return this.machine.format >= rowsFormat;
+    return this.machine.hasRows;
   }
 
   get allowsUnsigned(): boolean {
-    return this.machine.format >= rowsFormat;
+    return this.machine.hasRows;
   }
 
   get work(): number {

@@ -38,8 +38,8 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
-    Pick<SeatParts, 'makeMachine' | 'makeMigratingMachine' | 'openLog' | 'stores' | 'validatorSince'>,
-    Pick<GroupTools, 'identity' | 'clock' | 'nameOf'> {
+    Pick<SeatParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
+    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge'> {
   readonly network: Network;
   readonly protocolSuffix?: string;
   /** Omitted if this node takes no part in founding the group. */
@@ -126,6 +126,7 @@ export class GroupOrdering implements Ordering {
         verifier.remember({ signer: identity.id, bytes, signature });
         return signature;
       },
+      wouldDiverge: parts.wouldDiverge,
       ownFailure: () => this.failure,
       keepValues: (kept) => this.values.keeperOf(kept),
       onError: parts.onListenerError,
@@ -399,7 +400,7 @@ export class GroupOrdering implements Ordering {
       },
       pages: this.#state.pages,
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
-      makeMigratingMachine: this.#parts.makeMigratingMachine,
+      loadMachine: this.#parts.loadMachine,
       trustChanges: options.trustChanges,
       rivals: this.#finder.rivals,
       submit: (command) => this.submit(command),

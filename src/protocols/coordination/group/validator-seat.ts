@@ -13,11 +13,11 @@ import type { Timer } from '../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
-import type { ReplicaEvent } from '../../pbft/effects.ts';
+import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
 import { decodeOutcome } from '../../pbft/outcome.ts';
-import { type CoordinationMachine, Format1Error } from '../machine/machine.ts';
+import { type CoordinationMachine, RulesNotLoadedError } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { EventServer } from './event-server.ts';
 import type { Rivals } from './rivals.ts';
@@ -41,8 +41,10 @@ export type SeatEvent =
 export interface SeatParts {
   readonly tools: GroupTools;
   readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
-  /** Replaces `makeMachine` once the validator has met a state in format 1. */
-  readonly makeMigratingMachine?: ((tree: RowTree) => Promise<CoordinationMachine>) | undefined;
+  /** Replaces `makeMachine` for a replica without a checkpoint, and for one whose machine has thrown `met`. */
+  readonly loadMachine?:
+    | ((tree: RowTree, met: RulesNotLoadedError | undefined) => Promise<CoordinationMachine>)
+    | undefined;
   /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
   readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
   readonly stores: StoreFiles;
@@ -88,7 +90,7 @@ export class ValidatorSeat {
   #isStopped = false;
   /** When damage was last found, on the monotonic clock. */
   #damagedAt: number | undefined;
-  #migrating: SeatParts['makeMigratingMachine'];
+  #met: RulesNotLoadedError | undefined;
   /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
   #leading: { readonly change: string; readonly until: number } | undefined;
   /** The last outranked vote. It is seconded later, unless its voter votes again or a change is decided. */
@@ -176,7 +178,7 @@ export class ValidatorSeat {
     const log = await openLog(definition);
     this.#log = log;
     const hasPeers = validatorsIn(log, definition).some((id) => id !== tools.identity.id);
-    const common = await this.#commonParts(definition, hasPeers);
+    const common = await this.#commonParts(definition, hasPeers, log.recovered.some(isCheckpoint));
     const { machine } = common;
     if (this.#isStopped) return;
     const validator = new Validator({
@@ -214,11 +216,12 @@ export class ValidatorSeat {
     onEvent({ kind: 'validating' });
   }
 
-  async #commonParts(definition: GroupDefinition, hasPeers: boolean) {
-    const { tools, makeMachine, pages, submit } = this.#parts;
+  async #commonParts(definition: GroupDefinition, hasPeers: boolean, hasCheckpoint = false) {
+    const { tools, makeMachine, loadMachine, pages, submit } = this.#parts;
     const stores = await this.stores.open(definition, hasPeers);
     const tree = new RowTree(stores.rows);
-    const machine = this.#migrating === undefined ? makeMachine(tree) : await this.#migrating(tree);
+    const mustLoad = loadMachine !== undefined && (!hasCheckpoint || this.#met !== undefined);
+    const machine = mustLoad ? await loadMachine(tree, this.#met) : makeMachine(tree);
     const servedAt = (): number => this.stores.servedAt;
     const own = { hasPeers, servedAt, onDamage: () => this.#onDamagedChunk() };
     return { tools, definition, machine, stores, pages, submit, ...own } satisfies Partial<ValidatorParts>;
@@ -243,11 +246,11 @@ export class ValidatorSeat {
 
   /** Returns true if the validator must start again, with a machine that reads the state which caused this error. */
   #beginsMigration(error: unknown): boolean {
-    if (!(error instanceof Format1Error) || this.#migrating !== undefined) return false;
-    this.#migrating = this.#parts.makeMigratingMachine;
+    if (!(error instanceof RulesNotLoadedError) || error.message === this.#met?.message) return false;
+    this.#met = error;
     this.#validator?.stop();
     this.#validator = undefined;
-    return this.#migrating !== undefined;
+    return true;
   }
 
   /** Returns true if the validator must start again at once, to repair the damage which caused this error. */
@@ -343,9 +346,11 @@ export class ValidatorSeat {
   }
 }
 
+const isCheckpoint = ({ kind }: LogRecord): boolean => kind === 'checkpoint';
+
 /** Returns the validators at the log's last checkpoint. */
 function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinition): readonly NodeId[] {
-  const last = recovered.findLast(({ kind }) => kind === 'checkpoint');
+  const last = recovered.findLast(isCheckpoint);
   return ((last && decodeStable(last.bytes)?.proof.head.group) ?? founders).validators;
 }
 

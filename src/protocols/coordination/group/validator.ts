@@ -13,6 +13,7 @@ import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
+import { messageNumbers } from '../../pbft/messages.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
 import type { ValueKeeper } from '../values/value-keeper.ts';
@@ -52,6 +53,11 @@ const tickAgainMs = 250;
 /** The most changes of validators in a certificate, which must fit in a frame. */
 const maxSuccession = 1_024;
 
+/** The messages without which a replica executes nothing. */
+const decisions: ReadonlySet<number | undefined> = new Set(
+  (['prePrepare', 'batch', 'commit', 'committed'] as const).map((type) => messageNumbers[type]),
+);
+
 /** A learner's name in its own replica. No group has it, so the replica cannot vote, whatever epoch it reaches. */
 const nobody = 'learner' as NodeId;
 
@@ -76,7 +82,7 @@ export class Validator {
   constructor(parts: ValidatorParts) {
     this.#parts = parts;
     const { definition, log, onFailed } = parts;
-    const { identity, sign, clock, verifier, traffic } = parts.tools;
+    const { identity, sign, clock, verifier, traffic, wouldDiverge } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
     this.flow = new FlowControl(clock, parts.machine.values);
     this.#tick = new Alarm(clock, () => this.#onDue());
@@ -98,7 +104,12 @@ export class Validator {
       clock,
       verifier,
       onFailed,
-      send: (to, bytes) => traffic.send(to, bytes),
+      send: (to, bytes) => {
+        const isWithheld =
+          decisions.has(bytes[0]) && wouldDiverge?.(to, parts.machine) === true && isValidator(this.group, to);
+        if (isWithheld) traffic.count('agreement: withheld from a validator that must be upgraded');
+        else traffic.send(to, bytes);
+      },
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onEvent: (event) => this.#onEvent(event),
     });
@@ -181,10 +192,11 @@ export class Validator {
   }
 
   /** Returns what a new validator would have to copy, or undefined if this replica cannot tell. */
-  size(): { readonly format: number; readonly bytes: number; readonly hasValues: boolean } | undefined {
+  size(): { readonly format: number; readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean } | undefined {
     const { machine } = this.#application;
     return this.#read(() => ({
       format: machine.format,
+      hasRows: machine.hasRows,
       bytes: machine.storedBytes,
       hasValues: machine.values.after(undefined, 1).length > 0,
     }));

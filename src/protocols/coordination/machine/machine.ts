@@ -31,7 +31,7 @@ import { memoryFormat, newestFormat, readSnapshot, rowsFormat } from './snapshot
 import type { MachineValues } from './value-counts.ts';
 
 export type { MachineEvent } from './sequencer.ts';
-export { Format1Error, rowsRootOf } from './snapshot.ts';
+export { RulesNotLoadedError, rowsRootOf } from './snapshot.ts';
 
 export type Reducers = readonly (AnyReducer | AnyRowReducer)[];
 
@@ -95,6 +95,10 @@ export class CoordinationMachine implements Application {
 
   get format(): number {
     return this.#rows.isUsed ? this.#rows.format : memoryFormat;
+  }
+
+  get hasRows(): boolean {
+    return this.#rows.isUsed;
   }
 
   /** The bytes of all rows and large values. */

@@ -15,9 +15,15 @@ export const rowsFormat = 6;
 export const memoryFormat = 5;
 const readFormats = [4, memoryFormat, rowsFormat, newestFormat];
 
-/** Thrown by `restore`. The owner of the machine then starts again with one that migrates the state. */
-export class Format1Error extends Error {
-  override readonly name = 'Format1Error';
+/** Thrown by `restore`. The owner of the machine then starts again with one that has these rules (`migrate/load.ts`). */
+export class RulesNotLoadedError extends Error {
+  override readonly name = 'RulesNotLoadedError';
+  readonly format: number;
+
+  constructor(format: number) {
+    super(`The agreed state is in format ${format}, whose rules are not loaded.`);
+    this.format = format;
+  }
 }
 
 const count = v.number();
@@ -57,7 +63,7 @@ function decoded(snapshot: Uint8Array): unknown {
 export function readSnapshot(snapshot: Uint8Array): MachineSnapshot {
   const value = decoded(snapshot);
   const { format } = v.parse(v.object({ format: v.optional(count, 1) }), value);
-  if (format === 1) throw new Format1Error('The agreed state is in format 1, which needs a migration.');
+  if (format === 1) throw new RulesNotLoadedError(format);
   if (!readFormats.includes(format)) {
     throw new Error(
       `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see "Upgrading" in CHANGELOG.md.`,

@@ -12,6 +12,7 @@ import { Allowance } from '../../../p2p/limits/allowance.ts';
 import { parseReply, unwrap } from '../client/answers.ts';
 import { orderingOptions } from '../client/arguments.ts';
 import { isExpected } from '../client/client.ts';
+import { isNotConverted } from '../client/format-gate.ts';
 import type { InScope, OrderingOptions } from '../client/ordering.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import type { OrderingStatus } from '../coordination.ts';
@@ -108,8 +109,7 @@ export class StorageWatch {
   async usage(options: OrderingOptions & InScope = {}): Promise<StorageUsage> {
     checkCall('storage', usageArguments, options);
     const within = { signal: options.signal, timeoutMs: options.timeoutMs };
-    this.#notUpgraded = await validatorsBehind(this.#tools.client, within);
-    return this.#readUsage(within);
+    return this.#readUsage(within, true);
   }
 
   /** Reads the usage again if it may have changed. The health checks call it every second. */
@@ -161,8 +161,7 @@ export class StorageWatch {
     const within = { timeoutMs: readMs };
     [this.#isReading, this.#isDue] = [true, false];
     try {
-      if (this.#isWatched) this.#notUpgraded = await validatorsBehind(this.#tools.client, within);
-      await this.#readUsage(within);
+      await this.#readUsage(within, this.#isWatched);
     } catch (error) {
       this.#seen.work = ''; // `look` tries again.
       if (!isExpected(error) && !this.#isStopped) onError(error, 'reading the use of the storage');
@@ -171,9 +170,17 @@ export class StorageWatch {
     if (this.#isDue) this.#readSoon();
   }
 
-  async #readUsage(within: OrderingOptions): Promise<StorageUsage> {
+  async #readUsage(within: OrderingOptions, withValidators: boolean): Promise<StorageUsage> {
     const { client, clock } = this.#tools;
-    this.#usage = parseReply(usageSchema, unwrap(await client.query({ kind: 'storage.usage' }, within)));
+    const readValidators = async (): Promise<void> => {
+      if (withValidators) this.#notUpgraded = await validatorsBehind(client, within);
+    };
+    const answer = await client.query({ kind: 'storage.usage' }, within).catch(async (error: unknown) => {
+      if (isNotConverted(error)) await readValidators();
+      throw error;
+    });
+    this.#usage = parseReply(usageSchema, unwrap(answer));
+    await readValidators();
     const usage = describeUsage(this.#usage, clock.wallNow());
     this.#onUsage(usage);
     return usage;

@@ -7,11 +7,13 @@ import { decodePayload, encodePayload } from '../../../../src/base/encoding/payl
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { JournalReducer as FormerReducer } from '../../../../src/migrate/format-5/journal/reducer.ts';
-import { converters } from '../../../../src/migrate/reducers.ts';
+import { converters, loadFormat5 } from '../../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { newestFormat } from '../../../../src/protocols/coordination/machine/snapshot.ts';
 import type { Usage } from '../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
+
+await loadFormat5();
 
 export const nodes = ['one', 'two', 'three', 'four'] as unknown as readonly NodeId[];
 export const hour = 3_600_000;

@@ -16,7 +16,6 @@ import type { Group } from '../../../pbft/group.ts';
 import { quorum } from '../../../pbft/quorum.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { AwaitedCandidate } from '../../coordination.ts';
-import { rowsFormat } from '../../machine/snapshot.ts';
 import type { GroupTools } from '../traffic.ts';
 import type { Validator } from '../validator.ts';
 import { CopyProgress, shortRoundMs } from './copy-progress.ts';
@@ -89,8 +88,8 @@ export class Preparation {
       await pause(tools.clock, askAgainMs);
       return new Map([[tools.identity.id, { isReady: false, bytes: 0, failure: tools.ownFailure()?.message }]]);
     }
-    const { format } = size;
-    if (format < rowsFormat) return new Map();
+    const { format, hasRows } = size;
+    if (!hasRows) return new Map();
     const present = validator.group.validators;
     const newcomers = validators.filter((id) => !present.includes(id));
     const isAnyLeaving = present.some((id) => !validators.includes(id)) || !present.includes(tools.identity.id);
@@ -234,7 +233,7 @@ function refusal(name: string, answer: Answer): QuorateError {
   }
   return new QuorateError(
     'NOT_PERMITTED',
-    `${name} runs an earlier release of Quorate, which cannot read the state of this group, so it would stop as a validator. Upgrade it first.`,
+    `${name} runs a Quorate that cannot read the state of this group, so it would stop as a validator. Upgrade it first.`,
     { reason: 'earlier-release' },
   );
 }

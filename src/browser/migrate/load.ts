@@ -1,0 +1,19 @@
+/** Release d54ad5b0 did not run in pages, so no page has its data. */
+import { QuorateError } from '../../base/errors.ts';
+import type { MachineParts } from '../../migrate/format-1/machine.ts';
+import { UpgradingMachine } from '../../migrate/machine.ts';
+import { loadFormat5 } from '../../migrate/reducers.ts';
+import type { CoordinationMachine, RulesNotLoadedError } from '../../protocols/coordination/machine/machine.ts';
+
+export const migrateFiles = async (): Promise<void> => undefined;
+
+export async function loadMachine(
+  parts: MachineParts,
+  met: RulesNotLoadedError | undefined,
+): Promise<CoordinationMachine> {
+  if (met?.format === 1) {
+    throw new QuorateError('VALIDATOR_FAILED', 'The other validators are migrating their state. Reload this page.');
+  }
+  await loadFormat5();
+  return new UpgradingMachine(parts.freshReducers, { tree: parts.tree });
+}

@@ -1,0 +1,84 @@
+/** When a group leaves formats 5 and 6. This file does not load the reducers of format 5. */
+import { describe, expect, test } from 'vitest';
+import { decodeValue, encodeValue } from '../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { defineStateMachine } from '../../src/index.ts';
+import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
+import { loadFormat5 } from '../../src/migrate/reducers.ts';
+import { RulesNotLoadedError } from '../../src/protocols/coordination/machine/machine.ts';
+import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
+import type { Member } from '../../src/protocols/membership/membership.ts';
+import { simulateMesh } from '../../src/testing.ts';
+
+const validators = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
+const many = Array.from({ length: 64 }, (_, n) =>
+  defineStateMachine({ name: `m${n}`, version: 1, initial: () => n, apply: (state) => ({ state, result: state }) }),
+);
+const released = [['quorate.format', 6]];
+const today = [['quorate.format', 7], ...released];
+const impatient = [['quorate.format.without-absent', 7], ...today];
+const applications = many.map(({ name }) => [name, 1]);
+
+function group() {
+  const machine = createMachine(() => true, many.map(asStateMachine));
+  let seq = 0;
+  const declare = (at: number, machines: unknown[]) => {
+    const context = { seq: ++seq, time: seq, client: validators[at] as NodeId, validators };
+    return decodeValue(machine.apply(encodeValue({ kind: 'machines.declare', machines }), context));
+  };
+  return { machine, declare };
+}
+
+test('the founding state is the same without the code of format 5, which its snapshots need', async () => {
+  const founding = group().machine.snapshot();
+  expect(() => group().machine.restore(founding)).toThrow(RulesNotLoadedError);
+  await loadFormat5();
+  expect(group().machine.snapshot()).toEqual(founding);
+  group().machine.restore(founding);
+});
+
+describe('a group without rows', () => {
+  test('goes on without a validator that has never declared, once a majority says so', () => {
+    const { machine, declare } = group();
+    declare(0, impatient);
+    declare(1, today);
+    expect(machine.format).toBe(5);
+    declare(1, impatient);
+    expect(machine.format).toBe(7);
+    const diverging = (member: Partial<Member>) =>
+      validators.filter((id) => wouldDiverge(id, machine, { get: () => member as Member }));
+    expect(diverging({})).toEqual([validators[2]]);
+    expect(diverging({ formats: { wire: 2, state: 7 } })).toEqual([]);
+  });
+
+  test.each([
+    [6, released],
+    [5, applications],
+  ])('goes no further than format %i with a validator of 40d65591', (format, declared) => {
+    const { machine, declare } = group();
+    declare(2, declared);
+    for (const at of [0, 1]) declare(at, impatient);
+    expect(machine.format).toBe(format);
+  });
+});
+
+test('64 active machines do not keep a group in format 5, and only format 7 takes longer declarations', () => {
+  const { machine, declare } = group();
+  const all = [...today, ...applications];
+  for (const at of [0, 1, 2]) declare(at, applications);
+  expect(declare(0, all)).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
+  for (const at of [0, 1, 2]) declare(at, all.slice(0, 64));
+  expect([machine.format, declare(0, all)]).toMatchObject([7, { value: [undefined] }]);
+});
+
+test('a new group with 64 machines has the newest format and runs them all', async () => {
+  await using simulation = await simulateMesh({ nodes: [{ coordination: { machines: many } }] });
+  const { coordination } = simulation.nodes[0]!;
+  for (const at of [0, 63]) {
+    await coordination.stateMachine(many[at]!).ready();
+    expect(await coordination.stateMachine(many[at]!).submit(null)).toBe(at);
+  }
+  await coordination.storage();
+  expect(coordination.status().notUpgraded).toBeUndefined();
+});
