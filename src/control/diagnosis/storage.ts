@@ -1,6 +1,6 @@
 /** The storage check of `quorate doctor`. What is wrong with a usage that could be read is told by `mesh.health()`. */
 import { isQuorateError, messageOf } from '../../base/errors.ts';
-import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
+import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { inUse } from '../text.ts';
 
@@ -22,14 +22,14 @@ export async function readStorage({ coordination, membership }: Mesh, patience: 
       try {
         return ok(`${prefix}storage`, `${inUse(await coordination.storage({ scope, ...patience }))} are in use`);
       } catch (error) {
-        if (!isQuorateError(error, 'WRONG_VERSION')) {
+        if (!isQuorateError(error) || error.data['reason'] !== 'not-converted') {
           const advice = "Check the validators with 'quorate validators', then run this again.";
           return warn(`${prefix}storage`, `the use of the storage was not checked: ${messageOf(error)}`, advice);
         }
         const now = coordination.status();
         const old = ((scope === 'zone' ? now.zone : now)?.notUpgraded ?? []).map((id) => membership.nameOf(id));
-        const found = `large values and the quota wait for the upgrade of these validators: ${old.sort().join(', ')}`;
-        return warn(`${prefix}upgrade`, found, 'Upgrade and start them, one at a time.');
+        const found = `all commands wait for the upgrade of these validators: ${old.sort().join(', ')}`;
+        return fail(`${prefix}upgrade`, found, 'Upgrade and start them, or remove those that are gone.');
       }
     }),
   );

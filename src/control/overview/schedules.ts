@@ -13,9 +13,6 @@ const maxSchedules = 100;
 
 /** Reads the first schedules by name, and the stalled ones behind them. */
 export async function readSchedules(mesh: Mesh, patience: Options): Promise<ScheduleRow[]> {
-  // Validators of an earlier release have no schedules, and the call would wait for their upgrade.
-  const { notUpgraded, storage } = mesh.coordination.status();
-  if (notUpgraded !== undefined && storage === undefined) return [];
   const read = async (options: Options): Promise<ScheduleRow[]> => {
     const rows: ScheduleRow[] = [];
     for await (const status of mesh.schedules.list({ ...patience, ...options })) {

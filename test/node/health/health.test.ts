@@ -86,7 +86,7 @@ describe('a node', () => {
 
   it.each<[string, string, Partial<HealthFacts>]>([
     ['retention', 'forgotten early to make room: 1,200 so far', forgotAgo(60_000)],
-    ['upgrade', 'these validators: node b, node c', deciding({ notUpgraded: ['c', 'b', 'removed'] })],
+    ['upgrade', 'these validators: node b, node c', deciding({ storage, notUpgraded: ['c', 'b', 'removed'] })],
     ['validator', 'copies the state', deciding({ copying: { bytes: 0 } })],
     ['values', 'lacks large values that the others have stored: 3', deciding({ missingValues: 3 })],
     ['disk', 'less than the quota still admits', onDisk(9e8)],
@@ -98,6 +98,13 @@ describe('a node', () => {
   ])('warns, and stays ready: %s, %s', (check, found, changes) => {
     const advice = expect.any(String);
     expect(look(changes)).toEqual([{ check, level: 'warn', found: expect.stringContaining(found), advice }]);
+  });
+
+  it('fails while the validators have not converted their state, and stays ready for the next upgrade', () => {
+    const found = 'all commands wait for the upgrade of these validators: node b';
+    expect(look(deciding({ notUpgraded: ['b'] }))).toEqual([
+      { check: 'upgrade', level: 'fail', found, advice: expect.any(String) },
+    ]);
   });
 
   it('is well an hour after work was forgotten, and with a disk that has room or holds no state', () => {

@@ -30,8 +30,6 @@ export const isRetryable = (error: unknown): boolean => error instanceof Quorate
 /** Returns true for an error that background work need not report: validators are unavailable, or the mesh stops. */
 export const isExpected = (error: unknown): boolean => isRetryable(error) || isQuorateError(error, 'STOPPED');
 
-const anyRequest: Sent = { kind: '' };
-
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 /** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
@@ -217,17 +215,6 @@ export class CommandClient {
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
   hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
     return this.#gate.hasFormat(format, options);
-  }
-
-  /** @deprecated Always true: calls wait for format 6. */
-  async isUpgraded(options?: OrderingOptions): Promise<boolean> {
-    if (this.#gate.holds(anyRequest)) await this.#gate.wait(options);
-    return true;
-  }
-
-  /** @deprecated Calls wait for format 6. */
-  get isKnownUpgraded(): boolean {
-    return !this.#gate.holds(anyRequest);
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {

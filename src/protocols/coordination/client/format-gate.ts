@@ -126,4 +126,5 @@ const notConverted = (): QuorateError =>
     { reason: 'not-converted' },
   );
 
-export const isNotConverted = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'not-converted';
+export const isNotConverted = (error: unknown): boolean =>
+  isQuorateError(error) && error.data['reason'] === 'not-converted';

@@ -192,7 +192,9 @@ export class Validator {
   }
 
   /** Returns what a new validator would have to copy, or undefined if this replica cannot tell. */
-  size(): { readonly format: number; readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean } | undefined {
+  size():
+    | { readonly format: number; readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean }
+    | undefined {
     const { machine } = this.#application;
     return this.#read(() => ({
       format: machine.format,

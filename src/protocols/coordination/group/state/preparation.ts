@@ -233,7 +233,7 @@ function refusal(name: string, answer: Answer): QuorateError {
   }
   return new QuorateError(
     'NOT_PERMITTED',
-    `${name} runs a Quorate that cannot read the state of this group, so it would stop as a validator. Upgrade it first.`,
+    `${name} runs an earlier release of Quorate, which cannot read the state of this group, so it would stop as a validator. Upgrade it first.`,
     { reason: 'earlier-release' },
   );
 }

@@ -13,7 +13,6 @@ async function rig(count: number, shared = new SharedOrder([new TasksReducer()])
   const add = (more: number, prefix = 't') =>
     queue.add(Array.from({ length: more }, (_, n) => ({ key: `${prefix}${n}`, input: n })));
   await add(count);
-  await node.client.isUpgraded();
   const submit = vi.spyOn(node.client, 'submit');
   const commits = vi.spyOn(node.ordering, 'submit');
   const states = async (): Promise<Record<string, number>> => {
