@@ -82,9 +82,9 @@ export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variab
 export interface PlatformCoordination extends CoordinationParts {
   readonly tools: CoordinationTools;
   readonly registryNames: ExclusiveNames;
-  readonly giveUpSeat?: MeshParts<unknown>['giveUpSeat'];
+  readonly stepDown?: MeshParts<unknown>['stepDown'];
   /** Calls the listener when this node may have become a validator of the mesh, or ceased to be one. */
-  readonly onSeat?: (listener: () => void) => void;
+  readonly onRoleChange?: (listener: () => void) => void;
 }
 
 export type PlatformReport = Pick<
@@ -238,7 +238,7 @@ export async function assemble<Custom>(
     ...report,
     id: self,
     libp2p: platform.libp2p,
-    giveUpSeat: coordination.giveUpSeat,
+    stepDown: coordination.stepDown,
     registry,
     messaging,
     membership,
@@ -282,12 +282,12 @@ function streamsOver<Custom>(
 
 function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
-  { tools, coordination, onSeat }: PlatformCoordination,
+  { tools, coordination, onRoleChange }: PlatformCoordination,
   messaging: LocalMessaging,
 ): void {
   const status = () => coordination.status();
   const driver = new ScheduleDriver({ tools, coordination, messaging, status, logger: options.logger });
   lifecycle.add('schedules', () => driver.stop());
-  onSeat?.(() => driver.update());
+  onRoleChange?.(() => driver.update());
   driver.update();
 }

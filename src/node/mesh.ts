@@ -222,8 +222,11 @@ export interface Environment {
 }
 
 /** Starts a node with options returned by `resolveOptions`. */
-export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground?: Environment): Promise<Mesh<Custom>> {
-  const mesh = new Node(options, ground);
+export async function startNode<Custom>(
+  options: ResolvedOptions<Custom>,
+  environment?: Environment,
+): Promise<Mesh<Custom>> {
+  const mesh = new Node(options, environment);
   await mesh.start();
   return mesh;
 }
@@ -242,7 +245,7 @@ class Node<Custom> implements Mesh<Custom> {
   readonly #events: Emitter<MeshEvents>;
   readonly #lifecycle: Lifecycle;
   readonly #faultBoundary: FaultBoundary;
-  readonly #ground: Environment;
+  readonly #environment: Environment;
   readonly #startedAt: number;
   readonly #log: Log;
   readonly #onError: (error: unknown, where: string) => void;
@@ -253,16 +256,16 @@ class Node<Custom> implements Mesh<Custom> {
   #isDrained = false;
   #health: HealthWatch | undefined;
 
-  constructor(options: ResolvedOptions<Custom>, ground: Environment = thisMachine) {
+  constructor(options: ResolvedOptions<Custom>, environment: Environment = thisMachine) {
     this.#options = options;
-    this.#ground = ground;
-    this.#startedAt = ground.clock.wallNow();
+    this.#environment = environment;
+    this.#startedAt = environment.clock.wallNow();
     const { logger, logLevel: levels } = options;
     const nameOf = (node: string): string => this.#parts?.membership.nameOf(node) ?? endOfId(node);
-    this.#log = new Log({ logger, levels, clock: ground.clock, nameOf });
+    this.#log = new Log({ logger, levels, clock: environment.clock, nameOf });
     this.#onError = this.#log.errorsOf('node');
     this.#events = new Emitter((error, type) => this.#onError(error, `listener of '${type}'`));
-    this.#faultBoundary = new FaultBoundary(ground.clock, (part, error, failures) => {
+    this.#faultBoundary = new FaultBoundary(environment.clock, (part, error, failures) => {
       // Log the first failure, and later ones exponentially less often.
       if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
     });
@@ -270,14 +273,14 @@ class Node<Custom> implements Mesh<Custom> {
   }
 
   async start(): Promise<void> {
-    const telemetry = await this.#ground.telemetry?.(this.#options as ResolvedOptions<unknown>);
+    const telemetry = await this.#environment.telemetry?.(this.#options as ResolvedOptions<unknown>);
     const assembly: Assembly<Custom> = {
       suspects: new Suspects(this.#faultBoundary.clockOf('node')),
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
-      commit: this.#ground.commit?.(),
+      commit: this.#environment.commit?.(),
       clock: this.#faultBoundary.clockOf('node'),
-      rng: this.#ground.rng,
+      rng: this.#environment.rng,
       faultBoundary: this.#faultBoundary,
       lifecycle: this.#lifecycle,
       events: this.#events,
@@ -290,7 +293,7 @@ class Node<Custom> implements Mesh<Custom> {
     try {
       signal?.throwIfAborted();
       this.#lifecycle.add('process', holdProcess());
-      this.#parts = await this.#ground.assemble(assembly);
+      this.#parts = await this.#environment.assemble(assembly);
       if (telemetry !== undefined)
         this.#lifecycle.add(
           'telemetry',
@@ -310,8 +313,8 @@ class Node<Custom> implements Mesh<Custom> {
   }
 
   /** Hands this node's role as a validator over to other members. */
-  async giveUpSeat(): Promise<void> {
-    await this.#running.giveUpSeat?.();
+  async stepDown(): Promise<void> {
+    await this.#running.stepDown?.();
   }
 
   get id(): NodeId {
@@ -534,7 +537,7 @@ const thisMachine: Environment = {
       const ended = new Promise<QuorateError | undefined>((resolve) => {
         for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
       });
-      return { ended, giveUpSeat: () => node.giveUpSeat(), stop: () => node.stop() };
+      return { ended, stepDown: () => node.stepDown(), stop: () => node.stop() };
     });
   },
 };

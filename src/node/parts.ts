@@ -105,7 +105,7 @@ export interface MeshParts<Custom> {
   /** Whether other nodes on this machine find this one automatically. Default false. */
   readonly discoverable?: boolean;
   /** Hands this node's validator role over to other members, if it has one and there are any. Never rejects. */
-  readonly giveUpSeat?: (() => Promise<void>) | undefined;
+  readonly stepDown?: (() => Promise<void>) | undefined;
   readonly registry: Registry<Custom>;
   readonly messaging: LocalMessaging;
   readonly membership: Membership;

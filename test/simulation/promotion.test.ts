@@ -11,7 +11,7 @@ import { pause, seededRng } from '../../src/base/runtime/clock.ts';
 import type { Value } from '../../src/base/value.ts';
 import type { SimulatedNetwork } from '../../src/p2p/simulated/network.ts';
 import { Offers } from '../../src/protocols/coordination/group/offers.ts';
-import * as seats from '../../src/protocols/coordination/group/seats.ts';
+import * as seats from '../../src/protocols/coordination/group/reconfiguration.ts';
 import { MapReducer } from '../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type GroupNode, GroupWorld } from '../protocols/coordination/group/group-world.ts';
 import { cutNow } from '../protocols/coordination/values/samples.ts';

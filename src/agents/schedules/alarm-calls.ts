@@ -5,7 +5,7 @@
 import type { RowCommandContext, RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
 import { table } from '../../protocols/coordination/machine/rows.ts';
 import { alarmsQueue, alarmsTopic } from './commands.ts';
-import { patienceAfter, payerOf, type Schedule } from './store.ts';
+import { backoffAfter, payerOf, type Schedule } from './store.ts';
 import { stateOfTask } from './targets.ts';
 
 interface AlarmCall extends Pick<Schedule, 'name' | 'owner'> {
@@ -45,7 +45,7 @@ export function checkCall(context: RowContext, token: number): void {
       context,
       token,
       call,
-      state === 'failed' ? dayMs : patienceAfter(context.time - call.startedAt, 5_000, dayMs),
+      state === 'failed' ? dayMs : backoffAfter(context.time - call.startedAt, 5_000, dayMs),
     );
 }
 

@@ -35,8 +35,8 @@ export interface DriverParts extends CallerParts {
 export class ScheduleDriver {
   readonly #parts: DriverParts;
   /** Set while this node is a validator. */
-  #duty:
-    | { readonly caller: AgentCaller; readonly ringer: AgentCaller; readonly unsubscribe: readonly (() => void)[] }
+  #callers:
+    | { readonly caller: AgentCaller; readonly alarmCaller: AgentCaller; readonly unsubscribe: readonly (() => void)[] }
     | undefined;
   #isFiring = false;
   #isDue = false;
@@ -46,16 +46,16 @@ export class ScheduleDriver {
     this.#parts = parts;
   }
 
-  /** Begins or ends this node's duty. Call it at the start, and when the validators change. */
+  /** Begins or ends this node's part in firing. Call it at the start, and when the validators change. */
   update(): void {
     const { tools, status } = this.#parts;
     if (this.#isStopped || !status().validators.includes(tools.self)) {
       this.#end();
       return;
     }
-    if (this.#duty !== undefined) return;
+    if (this.#callers !== undefined) return;
     const caller = new AgentCaller(this.#parts, callsQueue);
-    const ringer = new AgentCaller(this.#parts, alarmsQueue);
+    const alarmCaller = new AgentCaller(this.#parts, alarmsQueue);
     const unsubscribe = [
       // A reminder makes up for a gap.
       tools.client.subscribe(dueTopic, { onEvent: (round) => this.#onDue(Number(round)), onGap: () => undefined }),
@@ -63,11 +63,11 @@ export class ScheduleDriver {
       // A subscription to validators begins with a gap, so this also finds the calls that were open before.
       tools.client.subscribe(callsTopic, { onEvent: () => caller.wake(), onGap: () => void caller.check() }),
       tools.client.subscribe(alarmsTopic, {
-        onEvent: (key) => (typeof key === 'string' ? ringer.withdraw(key) : ringer.wake()),
-        onGap: () => void ringer.check(),
+        onEvent: (key) => (typeof key === 'string' ? alarmCaller.withdraw(key) : alarmCaller.wake()),
+        onGap: () => void alarmCaller.check(),
       }),
     ];
-    this.#duty = { caller, ringer, unsubscribe };
+    this.#callers = { caller, alarmCaller, unsubscribe };
   }
 
   stop(): void {
@@ -76,10 +76,10 @@ export class ScheduleDriver {
   }
 
   #end(): void {
-    this.#duty?.caller.stop();
-    this.#duty?.ringer.stop();
-    for (const unsubscribe of this.#duty?.unsubscribe ?? []) unsubscribe();
-    this.#duty = undefined;
+    this.#callers?.caller.stop();
+    this.#callers?.alarmCaller.stop();
+    for (const unsubscribe of this.#callers?.unsubscribe ?? []) unsubscribe();
+    this.#callers = undefined;
   }
 
   #onBlocked(event: Value): void {
@@ -102,7 +102,7 @@ export class ScheduleDriver {
     const turns = new Turns(clock);
     this.#isFiring = true;
     try {
-      while (this.#isDue && this.#duty !== undefined) {
+      while (this.#isDue && this.#callers !== undefined) {
         this.#isDue = false;
         const due = parseReply(dueSchedules, accepted(await client.query({ kind: 'schedules.due' })));
         await Promise.all(due.map((one) => this.#fire(one)));
@@ -122,7 +122,7 @@ export class ScheduleDriver {
       const hasFired = accepted(await tools.client.submit({ kind: 'schedules.fire', name, version, plan }));
       if (hasFired && isStalled) logger.info(`The schedule '${name}' goes on.`, { schedule: name });
       // In case the event about the call was lost.
-      if (isCall && plan?.ticks.length !== 0) this.#duty?.[isAlarm(name) ? 'ringer' : 'caller'].wake();
+      if (isCall && plan?.ticks.length !== 0) this.#callers?.[isAlarm(name) ? 'alarmCaller' : 'caller'].wake();
     } catch (error) {
       if (isExpected(error)) throw error;
       const code = error instanceof QuorateError ? error.code : 'INVALID_ARGUMENT';

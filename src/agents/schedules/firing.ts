@@ -5,7 +5,7 @@ import { noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
-import { cancelCommand, placeOf, startCommand } from './targets.ts';
+import { cancelCommand, queueOf, startCommand } from './targets.ts';
 
 const maxRecent = 10;
 /** Only this much open work is remembered. There is more than one only after `trigger` or with `overlap: 'allow'`. */
@@ -99,7 +99,7 @@ export function start(
   what: 'started' | 'triggered',
 ): Answer {
   const { target } = schedule.definition;
-  const work: Work = [at, context.nextToken(), placeOf(schedule.name, target)];
+  const work: Work = [at, context.nextToken(), queueOf(schedule.name, target)];
   const id = idOf(schedule, work);
   const input = context.rows.get(inputs, [schedule.name]) as Uint8Array;
   const answer = context.forward(startCommand(target, work[2], id, input), schedule.owner);

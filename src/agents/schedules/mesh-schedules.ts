@@ -46,7 +46,7 @@ const listArguments = v.object({
 const definitionArgument = v.object({ definition: v.looseObject({}, 'must be an object') });
 
 const shownNext = 5;
-const sentences = {
+const messages = {
   NOT_FOUND: ({ name }: Readonly<Record<string, unknown>>) =>
     name === undefined ? undefined : `There is no schedule '${name}'. 'quorate schedules' lists them.`,
 };
@@ -85,10 +85,10 @@ export class MeshSchedules implements Schedules {
   }
 
   async *list(options: ListSchedulesOptions = {}): AsyncGenerator<ScheduleStatus, void> {
-    const { prefix, after, stalled, ...patience } = checkCall('list', listArguments, options);
+    const { prefix, after, stalled, ...within } = checkCall('list', listArguments, options);
     const { client } = this.#tools;
     const query = { kind: 'schedules.list', prefix, after, stalled };
-    for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, patience)) {
+    for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, within)) {
       for (const schedule of schedules) {
         // The validators notice that blocking work has ended only at the next tick.
         if (!stalled || (schedule.problem ?? schedule.blocker)) yield await statusOf(schedule, 1, this.#tools);
@@ -98,19 +98,19 @@ export class MeshSchedules implements Schedules {
 
   async pause(name: string, options?: OrderingOptions): Promise<void> {
     checkCall('pause', nameArguments, options, { name });
-    accepted(await this.#tools.client.repeat({ kind: 'schedules.pause', name }, options), sentences);
+    accepted(await this.#tools.client.repeat({ kind: 'schedules.pause', name }, options), messages);
   }
 
   async resume(name: string, options?: OrderingOptions): Promise<void> {
     checkCall('resume', nameArguments, options, { name });
-    accepted(await this.#tools.client.repeat({ kind: 'schedules.resume', name }, options), sentences);
+    accepted(await this.#tools.client.repeat({ kind: 'schedules.resume', name }, options), messages);
   }
 
   async trigger(name: string, options?: OrderingOptions): Promise<string> {
     checkCall('trigger', nameArguments, options, { name });
     // Sent once: a second command would start the work a second time.
     const answer = await this.#tools.client.submit({ kind: 'schedules.trigger', name }, options);
-    return parseReply(v.string(), accepted(answer, sentences));
+    return parseReply(v.string(), accepted(answer, messages));
   }
 
   async delete(name: string, options?: OrderingOptions): Promise<boolean> {

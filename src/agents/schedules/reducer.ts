@@ -1,5 +1,5 @@
 /**
- * Schedules in rows. A deadline puts a schedule into the line of those that are due. A node then computes its ticks, and
+ * Schedules in rows. A deadline puts a schedule into the queue of those that are due. A node then computes its ticks, and
  * one command moves the cursor past them and starts their work.
  *
  * Invariants:
@@ -36,10 +36,10 @@ import { fire, restart, start } from './firing.ts';
 import { answerTo, namesIn } from './queries.ts';
 import {
   announce,
+  backoffAfter,
   due,
   inputs,
   openWork,
-  patienceAfter,
   payerOf,
   reminderKey,
   remove,
@@ -175,7 +175,7 @@ function onDue(context: RowCommandContext, schedule: Schedule, command: CommandO
   if (command.kind === 'schedules.fire') answer = fire(context, schedule, spanOf(schedule, dueSince), command.plan);
   else {
     const since = schedule.problem?.since ?? time;
-    const retryAt = time + patienceAfter(time - since, 2_000, 60_000);
+    const retryAt = time + backoffAfter(time - since, 2_000, 60_000);
     schedule.problem = { since, retryAt, code: command.code, message: command.message };
   }
   save(context, schedule);

@@ -1,4 +1,4 @@
-/** The rows of schedules. Each schedule has a deadline, or a place in the line of those that are due, or neither. */
+/** The rows of schedules. Each schedule has a deadline, or a place in the queue of those that are due, or neither. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
@@ -13,11 +13,11 @@ import {
   type Span,
   type Timing,
 } from './commands.ts';
-import { type Place, stateOfWork } from './targets.ts';
+import { stateOfWork, type TargetQueue } from './targets.ts';
 import { tickId } from './tick-id.ts';
 
 /** A run or task. Its id follows from the time and the token. */
-export type Work = readonly [at: number, token: number, place: Place];
+export type Work = readonly [at: number, token: number, queue: TargetQueue];
 
 export type PastTick =
   | readonly [what: 'started' | 'triggered', work: Work, startedAt: number]
@@ -95,7 +95,7 @@ export function spanOf(schedule: Schedule, since: number): Span | undefined {
 }
 
 /** Returns a pause that grows with the time that was waited already. */
-export const patienceAfter = (waitedMs: number, leastMs: number, mostMs: number): number =>
+export const backoffAfter = (waitedMs: number, leastMs: number, mostMs: number): number =>
   Math.min(Math.max(Math.floor(waitedMs / 10), leastMs), mostMs);
 
 function wakeTime({ rows, time }: RowContext, schedule: Schedule): number | undefined {
@@ -107,7 +107,7 @@ function wakeTime({ rows, time }: RowContext, schedule: Schedule): number | unde
   // Runs and tasks know nothing of schedules, so the validators look again until the work has ended.
   const last = schedule.recent.find((tick) => typeof tick[1] !== 'number');
   const waitedMs = time - Number(last?.[2] ?? queued[0]);
-  return Math.min(next ?? Number.POSITIVE_INFINITY, time + patienceAfter(waitedMs, 250, 30_000));
+  return Math.min(next ?? Number.POSITIVE_INFINITY, time + backoffAfter(waitedMs, 250, 30_000));
 }
 
 /** Writes a schedule, and arranges for it to become due. */
@@ -123,7 +123,7 @@ export function save(context: RowContext, schedule: Schedule): void {
   const blocker = context.format >= 7 && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
   const isBlocked = blocker !== undefined && time - blocker.at >= maxOverlapMs;
   if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
-  unplace(context, schedule);
+  dequeue(context, schedule);
   schedule.version = context.nextToken();
   const at = wakeTime(context, schedule);
   schedule.wakeAt = at !== undefined && at > time ? at : undefined;
@@ -134,12 +134,12 @@ export function save(context: RowContext, schedule: Schedule): void {
 }
 
 export function remove(context: RowContext, schedule: Schedule): void {
-  unplace(context, schedule);
+  dequeue(context, schedule);
   context.rows.delete(schedules, [schedule.name]);
   context.rows.delete(inputs, [schedule.name]);
 }
 
-function unplace({ rows, unschedule }: RowContext, { name, version, wakeAt }: Schedule): void {
+function dequeue({ rows, unschedule }: RowContext, { name, version, wakeAt }: Schedule): void {
   if (wakeAt === undefined) rows.delete(due, [version]);
   else unschedule({ at: wakeAt, key: name, kind: 'timer' });
   rows.delete(stalled, [name]);

@@ -11,24 +11,24 @@ import { isAlarm } from './alarm-names.ts';
 import { alarmsQueue, callsQueue, type ShownTick, type Target } from './commands.ts';
 
 /** The queue of a task, or undefined for a run. */
-export type Place = string | undefined;
+export type TargetQueue = string | undefined;
 
 const ofCalls = { group: undefined, priority: 0, backoffMs: 1_000 };
 
-export function placeOf(schedule: string, target: Target): Place {
+export function queueOf(schedule: string, target: Target): TargetQueue {
   if (target.kind === 'workflow') return undefined;
   if (target.kind === 'queue') return target.name;
   return isAlarm(schedule) ? alarmsQueue : callsQueue;
 }
 
-export function startCommand(target: Target, queue: Place, id: string, input: Uint8Array): Sent {
+export function startCommand(target: Target, queue: TargetQueue, id: string, input: Uint8Array): Sent {
   if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input, generated: true };
   const { group, priority, backoffMs } = target.kind === 'queue' ? target : ofCalls;
   const task = { key: id, input, group, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
   return { kind: 'tasks.add', queue, tasks: [task], ...(queue === alarmsQueue && { keep: { doneMs: 0 } }) };
 }
 
-export const cancelCommand = (queue: Place, id: string): Sent =>
+export const cancelCommand = (queue: TargetQueue, id: string): Sent =>
   queue === undefined ? { kind: 'journal.tell', id, what: 'cancel' } : { kind: 'tasks.cancel', queue, key: id };
 
 // They keep all their state in rows, so any instance can answer.
@@ -44,7 +44,7 @@ export function stateOfTask(rows: RowReader, queue: string, key: string): string
   return answer.ok ? v.parse(v.optional(work), answer.value)?.state : undefined;
 }
 
-export function stateOfWork(rows: RowReader, queue: Place, id: string): Pick<ShownTick, 'state' | 'error'> {
+export function stateOfWork(rows: RowReader, queue: TargetQueue, id: string): Pick<ShownTick, 'state' | 'error'> {
   const answer =
     queue === undefined
       ? journal.query({ kind: 'journal.get', id }, rows)

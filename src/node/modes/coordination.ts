@@ -1,8 +1,8 @@
 /** Coordination of a mesh by a group of validators over the network. */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import type { ListedAddress } from '../../protocols/coordination/group/founding.ts';
-import type { GroupEntries } from '../../protocols/coordination/group/rivals.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Host } from '../host.ts';

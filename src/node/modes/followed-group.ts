@@ -9,22 +9,22 @@ import { loadMachine } from '../../migrate/load.ts';
 import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
 import { type GroupEvent, GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/coordination/group/group-validators.ts';
 import { reportLostNodes, reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
 import { Offers } from '../../protocols/coordination/group/offers.ts';
-import type { GroupEntries } from '../../protocols/coordination/group/rivals.ts';
 import {
   awaitedCandidates,
-  awaitsSeat,
-  giveUpSeat,
+  awaitsPromotion,
   promote,
-  type SeatsParts,
+  type ReconfigurationParts,
+  stepDown,
   validatorRole,
-} from '../../protocols/coordination/group/seats.ts';
+} from '../../protocols/coordination/group/reconfiguration.ts';
 import { requireReach, statusOf, trustOf } from '../../protocols/coordination/group/status.ts';
-import { isFullDisk } from '../../protocols/coordination/group/validator-seat.ts';
+import { isFullDisk } from '../../protocols/coordination/group/validator-lifecycle.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
@@ -43,7 +43,7 @@ import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type Locate, stateMachines, toolsFor, verifyWith, watchDeclaration } from '../wiring/coordination-tools.ts';
-import { lastingRivalryMs, reportGroupEvent, reportLastingRivalry } from './group-events.ts';
+import { lastingSplitMs, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
   readonly ordering: GroupOrdering;
@@ -90,12 +90,12 @@ export class FollowedGroup<Custom> {
   readonly #ordering: GroupOrdering;
   readonly #tools: CoordinationTools;
   readonly #primitives: CoordinationParts;
-  readonly #seats: SeatsParts;
+  readonly #reconfiguration: ReconfigurationParts;
   readonly #promotion: ReturnType<typeof promote>;
   readonly #stopping = new AbortController();
-  #onSeat: (() => void) | undefined;
+  #onRoleChange: (() => void) | undefined;
   #stopWitnessing: (() => void) | undefined;
-  #rivalryTimer: Timer | undefined;
+  #splitTimer: Timer | undefined;
   #declaring: AbortController | undefined;
 
   /** Must be called before the network starts. */
@@ -125,8 +125,17 @@ export class FollowedGroup<Custom> {
     const listed = listedHosts === undefined ? undefined : listedHosts > 1;
     const offers = new Offers(entries, host.identity.id, listed);
     const upTo = options.coordination.promoteUpTo ?? 0;
-    this.#seats = { ordering, membership, offers, clock, upTo, isListed: listed === true, listedHosts, onError };
-    this.#promotion = promote(this.#seats);
+    this.#reconfiguration = {
+      ordering,
+      membership,
+      offers,
+      clock,
+      upTo,
+      isListed: listed === true,
+      listedHosts,
+      onError,
+    };
+    this.#promotion = promote(this.#reconfiguration);
   }
 
   /** Returns the group as the node's platform uses it. */
@@ -145,9 +154,9 @@ export class FollowedGroup<Custom> {
       start: () => ordering.start(),
       refused: () => ordering.refused,
       neededPeers: () => ordering.neededPeers(),
-      giveUpSeat: () => giveUpSeat(this.#seats),
-      onSeat: (listener) => {
-        this.#onSeat = listener;
+      stepDown: () => stepDown(this.#reconfiguration),
+      onRoleChange: (listener) => {
+        this.#onRoleChange = listener;
       },
       stop: () => this.#stop(),
     };
@@ -159,7 +168,7 @@ export class FollowedGroup<Custom> {
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
     await this.#ordering.stop();
-    this.#rivalryTimer?.cancel();
+    this.#splitTimer?.cancel();
   }
 
   readonly #nameOf = (node: string): string => this.#parts.membership.nameOf(node);
@@ -239,8 +248,8 @@ export class FollowedGroup<Custom> {
       onUsage: usageLogger(options.logger, clock, this.#nameOf),
       status: () => ({
         ...statusOf(ordering, needsValidators),
-        awaitsSeat: this.#isCandidate && awaitsSeat(this.#seats),
-        ...awaitedCandidates(this.#seats),
+        awaitsSeat: this.#isCandidate && awaitsPromotion(this.#reconfiguration),
+        ...awaitedCandidates(this.#reconfiguration),
       }),
     });
   }
@@ -248,7 +257,7 @@ export class FollowedGroup<Custom> {
   #onEvent(event: GroupEvent): void {
     const { definition } = this.#ordering;
     if (event.kind === 'learned' || event.kind === 'group') {
-      if (definition !== undefined && this.#isCandidate) this.#seats.offers.offer(definition);
+      if (definition !== undefined && this.#isCandidate) this.#reconfiguration.offers.offer(definition);
       this.#parts.onKnown();
     }
     // Declare on both events, because this node may not be a validator yet when its replica starts.
@@ -261,18 +270,18 @@ export class FollowedGroup<Custom> {
       this.#stopWitnessing = undefined;
     }
     if (this.#isValidator && event.kind === 'failed' && isFullDisk(event.error)) void this.#declare();
-    if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) this.#onSeat?.();
+    if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) this.#onRoleChange?.();
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>
         onError(error, 'reporting the former process of this node'),
       );
     }
-    if (event.kind === 'rivalry') {
+    if (event.kind === 'splitBrain') {
       const { clock, options } = this.#assembly;
-      this.#rivalryTimer?.cancel();
-      this.#rivalryTimer = clock.after(lastingRivalryMs, () =>
-        reportLastingRivalry(options.logger, this.#ordering.rivalry, this.#parts.name),
+      this.#splitTimer?.cancel();
+      this.#splitTimer = clock.after(lastingSplitMs, () =>
+        reportLastingSplit(options.logger, this.#ordering.splitBrain, this.#parts.name),
       );
     }
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
@@ -306,7 +315,7 @@ export class FollowedGroup<Custom> {
 
 /**
  * Returns the number of hosts that the bootstrap list names. Addresses that end in the same node id are one host.
- * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
+ * Undefined for the second node of a process (`standby-validator.ts`), which does not have the operator's list.
  */
 function hostsInList<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): number | undefined {
   // The list of a hybrid node names the mesh's hosts, not those of its zone.

@@ -1,7 +1,7 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
 import type { Logger } from '../../base/reporting/log.ts';
+import type { SplitBrain } from '../../protocols/coordination/group/announcements.ts';
 import type { GroupEvent } from '../../protocols/coordination/group/group-ordering.ts';
-import type { Rivalry } from '../../protocols/coordination/group/rivals.ts';
 import type { SwitchReason } from '../../protocols/coordination/group/switching.ts';
 import type { Assembly } from '../parts.ts';
 import type { NameOf } from '../wiring/coordination-tools.ts';
@@ -29,8 +29,8 @@ export function reportGroupEvent<Custom>(
     logger.warn(message, { reason: event.error.message });
   } else if (event.kind === 'damaged') {
     logger.warn('A large value is damaged on the disk of this validator. It asks the others for it. Check the disk.');
-  } else if (event.kind === 'rivalry') {
-    reportRivalry(assembly, event.rivalry, name);
+  } else if (event.kind === 'splitBrain') {
+    reportSplitBrain(assembly, event.splitBrain, name);
   } else if (event.kind === 'switched') {
     const { former, group, reason } = event;
     const message = `From now on this node follows another group of validators for '${name}': ${whySwitched[reason]}`;
@@ -57,26 +57,26 @@ export function reportGroupEvent<Custom>(
   }
 }
 
-function reportRivalry<Custom>(
+function reportSplitBrain<Custom>(
   { options, events }: Assembly<Custom>,
-  rivalry: Rivalry | undefined,
+  splitBrain: SplitBrain | undefined,
   name: string,
 ): void {
-  if (rivalry === undefined) {
+  if (splitBrain === undefined) {
     options.logger.info(`There is one group of validators for '${name}' again.`);
     return;
   }
-  const { other, givesWay } = rivalry;
+  const { other, givesWay } = splitBrain;
   options.logger.info(`There are two groups of validators for '${name}'.`, { other: other.group });
   events.emit('rivalValidators', { group: other.group, validators: other.validators, stands: givesWay });
 }
 
 /** Two groups that meet are an error only after this many milliseconds. A blank one leaves by itself before that. */
-export const lastingRivalryMs = 15_000;
+export const lastingSplitMs = 15_000;
 
-export function reportLastingRivalry(logger: Logger, rivalry: Rivalry | undefined, name: string): void {
-  if (rivalry === undefined || (rivalry.other.isBlank && !rivalry.givesWay)) return;
-  const { other, givesWay } = rivalry;
+export function reportLastingSplit(logger: Logger, splitBrain: SplitBrain | undefined, name: string): void {
+  if (splitBrain === undefined || (splitBrain.other.isBlank && !splitBrain.givesWay)) return;
+  const { other, givesWay } = splitBrain;
   const outcome = givesWay
     ? 'The group that this node follows gives way and orders nothing more: locks, votes and writes are refused here.'
     : 'The other one gives way and orders nothing more; the group that this node follows keeps deciding.';

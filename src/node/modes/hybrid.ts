@@ -6,7 +6,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
-import { validatorRole } from '../../protocols/coordination/group/seats.ts';
+import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
@@ -17,7 +17,7 @@ import { entriesOf } from './coordination.ts';
 import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
 
 /** One device decides alone; three decide by majority. */
-const seats = 3;
+const defaultValidators = 3;
 /** How long a zone's first node searches for an existing group, in milliseconds. Only on its very first start. */
 const lookMs = 2_000;
 /** How long to wait for a bootstrap address that neither accepts nor refuses, in milliseconds. */
@@ -36,7 +36,7 @@ export function hybridCoordination<Custom>(
   const { zoneValidators } = coordination;
   // Any member can claim to be in this zone, so explicitly named validators are never extended automatically.
   const isOpen = zoneValidators === undefined;
-  const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? seats : 0 } = coordination;
+  const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? defaultValidators : 0 } = coordination;
   const { mayDecide = true } = assembly;
   const others = options.roles.filter((role) => role !== validatorRole);
   const together = { ...host, verifier };
@@ -95,7 +95,7 @@ export function hybridCoordination<Custom>(
       status: () => ({ ...ofCluster.coordination.status(), zone: ofZone.coordination.status() }),
     },
     registryNames: scopedNames(zone, ofCluster.registryNames, { ofZone: ofZone.registryNames }),
-    giveUpSeat: ofZone.giveUpSeat,
+    stepDown: ofZone.stepDown,
     lookAtStorage() {
       ofZone.lookAtStorage();
       ofCluster.lookAtStorage();

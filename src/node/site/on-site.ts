@@ -8,7 +8,7 @@ import { directOnes } from '../../base/identity/relayed-address.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/coordination/group/definition.ts';
-import { validatorRole } from '../../protocols/coordination/group/seats.ts';
+import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
 import { siteIn, stateDirectory } from '../../storage/state-directory.ts';
 import { assemble } from '../assemble.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
@@ -17,8 +17,8 @@ import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
 import { realHost } from './real-host.ts';
-import { type KeptNode, SeatKeeper } from './seat-keeper.ts';
 import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
+import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
 
 const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
@@ -27,7 +27,7 @@ const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<Mesh
 /** Builds the member. `startNode` starts a second node in this process. */
 export async function assembleOnSite<Custom>(
   assembly: Assembly<Custom>,
-  startNode: (options: ResolvedOptions) => Promise<KeptNode>,
+  startNode: (options: ResolvedOptions) => Promise<SecondNode>,
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
   const state = stateDirectory(options.dataDir);
@@ -49,7 +49,7 @@ export async function assembleOnSite<Custom>(
   if (site === undefined) return assembleCluster(assembly);
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
-  const decides = !isTold && site.seat === site.dataDir;
+  const decides = !isTold && site.validatorDir === site.dataDir;
   if (decides) await site.declareMachines();
   const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(site, options, isGuest) };
   const assembled = await assembleCluster<Custom>({
@@ -69,23 +69,25 @@ export async function assembleOnSite<Custom>(
   const parts = { ...assembled, discoverable: true };
   if (decides) {
     lifecycle.add('seat', async () => {
-      if (await site.isLast()) await parts.giveUpSeat?.();
+      if (await site.isLast()) await parts.stepDown?.();
     });
   }
-  const { seat } = site;
-  return isTold || decides || seat === undefined ? parts : keepSeat(assembly, parts, { ...site, seat }, startNode);
+  const { validatorDir } = site;
+  return isTold || decides || validatorDir === undefined
+    ? parts
+    : standBy(assembly, parts, { ...site, validatorDir }, startNode);
 }
 
 /** Runs this machine's validator as a second node, whenever no other process runs it. */
-function keepSeat<Custom>(
+function standBy<Custom>(
   { options, lifecycle, clock, onError }: Assembly<Custom>,
   parts: MeshParts<Custom>,
-  site: Site & { readonly seat: string },
-  startNode: (options: ResolvedOptions) => Promise<KeptNode>,
+  site: Site & { readonly validatorDir: string },
+  startNode: (options: ResolvedOptions) => Promise<SecondNode>,
 ): MeshParts<Custom> {
-  const { seat } = site;
-  const keeper = new SeatKeeper({
-    seat,
+  const { validatorDir } = site;
+  const standby = new StandbyValidator({
+    validatorDir,
     clock,
     membership: parts.membership,
     check: async () => {
@@ -94,16 +96,16 @@ function keepSeat<Custom>(
     },
     start: async (signal) => {
       await site.declareMachines();
-      return startNode({ ...seatOptions(options, seat, parts), signal });
+      return startNode({ ...secondNodeOptions(options, validatorDir, parts), signal });
     },
     site,
     onError,
   });
-  lifecycle.add('validator of this machine', () => keeper.stop());
+  lifecycle.add('validator of this machine', () => standby.stop());
   const { coordination } = parts;
   const status: typeof coordination.status = () => {
     const own = coordination.status();
-    return { ...own, failure: own.failure ?? keeper.failure };
+    return { ...own, failure: own.failure ?? standby.failure };
   };
   return { ...parts, coordination: { ...coordination, status } };
 }
@@ -162,7 +164,7 @@ function lacking(names: readonly string[]): QuorateError {
 }
 
 /** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
-const seats = 4;
+const defaultValidators = 4;
 
 const foundedAlready =
   "This machine knows the validators of its mesh, so coordination.found: 'now' (--found now) founds nothing. Remove it: after the loss of this disk, it would found a second mesh.";
@@ -173,25 +175,25 @@ const foundedAlready =
  * With a bootstrap list or peer discovery, returns the validator for which it may found one later (`founding.ts`).
  */
 async function prepareFounding<Custom>(
-  { seat, dataDir, hasGuest, isDecidedBeside }: Site,
+  { validatorDir, dataDir, hasGuest, isDecidedBeside }: Site,
   { mesh, bootstrap, libp2p, coordination, logger }: ResolvedOptions<Custom>,
   isGuest: boolean,
 ): Promise<NodeId | undefined> {
-  if (seat === undefined) return undefined;
-  const [ofSeat, own] = [groupMemory(seat), groupMemory(dataDir)];
-  const [known, remembered] = [await ofSeat.load(), await own.load()];
+  if (validatorDir === undefined) return undefined;
+  const [ofValidator, own] = [groupMemory(validatorDir), groupMemory(dataDir)];
+  const [known, remembered] = [await ofValidator.load(), await own.load()];
   // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
   if (known !== undefined && remembered === undefined) await own.save(known);
-  if (known === undefined && remembered !== undefined) await ofSeat.save(remembered);
+  if (known === undefined && remembered !== undefined) await ofValidator.save(remembered);
   const isNow = coordination.found === 'now';
   if (known !== undefined || remembered !== undefined) {
     if (isNow) logger.warn(foundedAlready);
     return undefined;
   }
   if (!isNow && (isDecidedBeside || (hasGuest && !isGuest))) return undefined;
-  const founder = await ensureNodeKey(seat);
+  const founder = await ensureNodeKey(validatorDir);
   if (!isNow && bootstrap.length + libp2p.peerDiscovery.length > 0) return founder;
-  await ofSeat.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
+  await ofValidator.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
   return undefined;
 }
 
@@ -199,7 +201,7 @@ type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
 
 /** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
 function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
-  const { changes = 'trust', promoteUpTo = seats } = coordination;
+  const { changes = 'trust', promoteUpTo = defaultValidators } = coordination;
   return {
     roles: roles.includes(validatorRole) ? roles : [...roles, validatorRole],
     coordination: { ...coordination, changes, promoteUpTo },
@@ -209,7 +211,7 @@ function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
 const port = /\/(tcp|udp)\/\d+/;
 
 /** Returns the options for the second node: this node's, without its identity, agents, services and addresses. */
-function seatOptions<Custom>(
+function secondNodeOptions<Custom>(
   { listen, metadata: _, ...options }: ResolvedOptions<Custom>,
   dataDir: string,
   { id, membership, addresses }: Pick<MeshParts<Custom>, 'id' | 'membership' | 'addresses'>,

@@ -10,7 +10,7 @@ import { readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isFileName, type System, systemOf } from '../../base/system.ts';
 import { prepareDataDir } from '../../storage/data-dir.ts';
-import { groupIn, ifPresent, joinedIn, nodesIn, seatIn } from './site-root.ts';
+import { groupIn, ifPresent, joinedIn, nodesIn, validatorDirIn } from './site-root.ts';
 
 const zonesName = 'zones';
 
@@ -93,7 +93,7 @@ async function groupsIn(homes: readonly string[]): Promise<(string | undefined)[
   const groups: (string | undefined)[] = [];
   for (const root of homes.flatMap((home) => [home, joinedIn(home)])) {
     for (const node of await nodesIn(root)) {
-      groups.push((await groupIn(node === join(root, 'seat') ? await seatIn(root) : node))?.name);
+      groups.push((await groupIn(node === join(root, 'seat') ? await validatorDirIn(root) : node))?.name);
     }
   }
   return groups;

@@ -20,11 +20,11 @@ export async function chooseRoot(home: string, dataDir: string | undefined): Pro
   const [here, there] = await Promise.all([nodesIn(home), nodesIn(joined)]);
   if (there.length === 0) return home;
   if (here.length === 0) return joined;
-  const [ownSeat, joinedSeat] = await Promise.all([seatIn(home), seatIn(joined)]);
-  const [ownGroup, joinedGroup] = await Promise.all([groupIdIn(ownSeat), groupIdIn(joinedSeat)]);
+  const [ownValidator, joinedValidator] = await Promise.all([validatorDirIn(home), validatorDirIn(joined)]);
+  const [ownGroup, joinedGroup] = await Promise.all([groupIdIn(ownValidator), groupIdIn(joinedValidator)]);
   if (dataDir !== undefined) {
-    if (dataDir === joinedSeat || dirname(dataDir) === joined) return joined;
-    if (dataDir === ownSeat || dirname(dataDir) === home || ownGroup === joinedGroup) return home;
+    if (dataDir === joinedValidator || dirname(dataDir) === joined) return joined;
+    if (dataDir === ownValidator || dirname(dataDir) === home || ownGroup === joinedGroup) return home;
     return joinedGroup !== undefined && joinedGroup === (await groupIdIn(dataDir)) ? joined : home;
   }
   if (ownGroup !== undefined && ownGroup === joinedGroup) return home;
@@ -44,12 +44,12 @@ export async function nodesIn(root: string): Promise<string[]> {
   for (const name of names.filter((one) => /^node-\d+$/.test(one)).sort()) {
     if (await hasIdentity(join(root, name))) found.push(join(root, name));
   }
-  const seat = await seatIn(root);
-  return seat === undefined || dirname(seat) === root ? found : [...found, join(root, 'seat')];
+  const validatorDir = await validatorDirIn(root);
+  return validatorDir === undefined || dirname(validatorDir) === root ? found : [...found, join(root, 'seat')];
 }
 
 /** Returns the data directory of the validator, as the file `seat` names it. */
-export const seatIn = (root: string): Promise<string | undefined> =>
+export const validatorDirIn = (root: string): Promise<string | undefined> =>
   ifPresent(root, readFile(join(root, 'seat'), 'utf8'));
 
 export async function hasIdentity(dataDir: string): Promise<boolean> {

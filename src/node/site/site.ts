@@ -2,9 +2,9 @@
  * The state that one user's nodes of one mesh share on a machine: how they find each other, where each stores its
  * identity, and which directory holds the validator.
  *
- * The first node's data directory is the seat, and the process that holds its lock runs the validator. The operating
+ * The first node's data directory is the validator's, and the process that holds its lock runs the validator. The operating
  * system releases the lock however the process ends. Another process then takes it and continues from the log
- * (`seat-keeper.ts`). If all processes end, the next start continues from the log, so nothing is lost.
+ * (`standby-validator.ts`). If all processes end, the next start continues from the log, so nothing is lost.
  *
  * The layout of `<state>/<mesh>/` (`site-home.ts`):
  * - `node-1`, `node-2` …: data directories for nodes without a `dataDir`. Each start takes the first free one.
@@ -12,7 +12,7 @@
  * - `seat`: the path of the validator's directory.
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
- * - `wanted/`: locked by a starting node that wants the seat back.
+ * - `wanted/`: locked by a starting node that wants the validator's directory back.
  * - `joined/`: the same layout, from earlier releases (`site-root.ts`).
  * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
  * other nodes of the mesh.
@@ -29,7 +29,7 @@ import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/d
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
-import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, seatIn } from './site-root.ts';
+import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, validatorDirIn } from './site-root.ts';
 
 const lockRetryMs = 20;
 /** A start takes less time than this, even on a busy machine, unless its process is suspended. */
@@ -47,14 +47,14 @@ export interface Site {
   /** Whether one of the `beside` nodes knows the mesh-wide validators. */
   readonly isDecidedBeside: boolean;
   /** The data directory of this machine's validator. */
-  readonly seat: string | undefined;
+  readonly validatorDir: string | undefined;
   /** Whether a node that runs on this machine has the addresses of other machines. */
   readonly hasGuest: boolean;
   /** Reports whether no other node of the mesh runs on this machine. */
   isLast(): Promise<boolean>;
-  /** Marks the seat as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
+  /** Marks the validator's directory as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
   keep(): Promise<DataDirLock>;
-  /** Reports whether a starting node wants the seat. */
+  /** Reports whether a starting node wants the validator's directory. */
   isWanted(): Promise<boolean>;
   /** Returns the state machines that this machine's validator needs and this process does not define. */
   missingMachines(): Promise<readonly string[]>;
@@ -106,21 +106,23 @@ export async function openSite(
     // A guest that names its validators may be of another mesh than the local nodes.
     const isApart = isGuest && !mayDecide;
     const beside = isApart ? [] : await neighboursBeside(whole, home);
-    if (mayDecide && given !== undefined) await seatRecovery(root, given);
-    let seat = await readSeat(root);
+    if (mayDecide && given !== undefined) await adoptRecovery(root, given);
+    let validatorDir = await readValidatorDir(root);
     const needed = join(root, 'machines');
     const missingMachines = async (): Promise<readonly string[]> => {
       const names = await readFile(needed, 'utf8').catch(() => '');
       return names.split('\n').filter((name) => name !== '' && !machines.includes(name));
     };
-    const maySit = seat !== undefined && (await missingMachines()).length === 0;
+    const mayValidate = validatorDir !== undefined && (await missingMachines()).length === 0;
     const own =
-      given === undefined ? await takeDirectory(root, seat, maySit, signal) : await takeBack(root, given, seat, signal);
+      given === undefined
+        ? await takeDirectory(root, validatorDir, mayValidate, signal)
+        : await takeBack(root, given, validatorDir, signal);
     lock = own.lock;
-    if (seat === undefined && mayDecide && neighbours.length === 0) {
+    if (validatorDir === undefined && mayDecide && neighbours.length === 0) {
       await rm(needed, { force: true });
       await replaceWhole(join(root, 'seat'), own.path);
-      seat = own.path;
+      validatorDir = own.path;
     }
     const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
     return {
@@ -128,7 +130,7 @@ export async function openSite(
       neighbours: isApart ? [] : neighbours.map(({ address }) => address),
       beside: beside.map(({ address }) => address),
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
-      seat,
+      validatorDir,
       hasGuest: neighbours.some((one) => one.isGuest || root !== home),
       isLast: async () => (await neighboursIn(running, { except: own.path })).length === 0,
       keep: () => lockDataDir(join(root, keptName)),
@@ -196,29 +198,34 @@ async function take(path: string): Promise<Taken> {
   return { path, lock: await lockDataDir(path) };
 }
 
-/** Locks a data directory. Prefers the seat if it is free or only kept, so that no second node is needed. */
+/** Locks a data directory. Prefers the validator's directory if it is free or only kept, so that no second node is needed. */
 async function takeDirectory(
   root: string,
-  seat: string | undefined,
-  maySit: boolean,
+  validatorDir: string | undefined,
+  mayValidate: boolean,
   signal: AbortSignal | undefined,
 ): Promise<Taken> {
-  if (maySit && seat !== undefined && dirname(seat) === root && (await isAvailable(root, seat))) {
+  if (
+    mayValidate &&
+    validatorDir !== undefined &&
+    dirname(validatorDir) === root &&
+    (await isAvailable(root, validatorDir))
+  ) {
     try {
-      return await takeBack(root, seat, seat, signal);
+      return await takeBack(root, validatorDir, validatorDir, signal);
     } catch (error) {
       if (!isQuorateError(error, 'DATA_DIR_LOCKED')) throw error;
     }
   }
   for (let number = 1; ; number++) {
     const path = join(root, `node-${number}`);
-    const taken = path === seat ? undefined : await takeIfFree(path);
+    const taken = path === validatorDir ? undefined : await takeIfFree(path);
     if (taken !== undefined) return taken;
   }
 }
 
-const isAvailable = async (root: string, seat: string): Promise<boolean> =>
-  (await isLocked(join(root, keptName))) || (await isFree(seat));
+const isAvailable = async (root: string, validatorDir: string): Promise<boolean> =>
+  (await isLocked(join(root, keptName))) || (await isFree(validatorDir));
 
 const keptName = 'kept';
 const wantedName = 'wanted';
@@ -227,26 +234,26 @@ const handBackTimeoutMs = 30_000;
 /** How long to wait otherwise. Other processes briefly take a lock to test whether it is free. */
 const glanceMs = 500;
 
-/** Locks a data directory, reclaiming it from a keeper if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
+/** Locks a data directory, reclaiming it from a standby if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
 async function takeBack(
   root: string,
   path: string,
-  seat: string | undefined,
+  validatorDir: string | undefined,
   signal: AbortSignal | undefined,
 ): Promise<Taken> {
   const free = await takeIfFree(path);
   if (free !== undefined) return free;
-  const wish = path === seat ? await lockDataDir(join(root, wantedName)) : undefined;
+  const request = path === validatorDir ? await lockDataDir(join(root, wantedName)) : undefined;
   try {
     for (const since = realClock.now(); ; ) {
       const taken = await takeIfFree(path);
       if (taken !== undefined) return taken;
-      const maxWaitMs = path === seat && (await isLocked(join(root, keptName))) ? handBackTimeoutMs : glanceMs;
+      const maxWaitMs = path === validatorDir && (await isLocked(join(root, keptName))) ? handBackTimeoutMs : glanceMs;
       if (realClock.now() - since > maxWaitMs) return await take(path);
       await pause(realClock, lockRetryMs, signal);
     }
   } finally {
-    await wish?.release();
+    await request?.release();
   }
 }
 
@@ -265,17 +272,17 @@ async function takeIfFree(path: string): Promise<Taken | undefined> {
 }
 
 export async function isFree(path: string): Promise<boolean> {
-  // Every idle node asks this of the seat every few seconds.
+  // Every idle node asks this of the validator's directory every few seconds.
   if (isHeld(path)) return false;
   const taken = await takeIfFree(path);
   await taken?.lock.release();
   return taken !== undefined;
 }
 
-/** Returns undefined when there is no seat, or when its directory was deleted to start from scratch. */
-async function readSeat(root: string): Promise<string | undefined> {
+/** Returns undefined when there is no such file, or when its directory was deleted to start from scratch. */
+async function readValidatorDir(root: string): Promise<string | undefined> {
   const file = join(root, 'seat');
-  const path = await seatIn(root);
+  const path = await validatorDirIn(root);
   if (path === undefined || (await hasIdentity(path))) return path;
   if (dirname(path) === root) return undefined;
   throw new QuorateError(
@@ -285,12 +292,12 @@ async function readSeat(root: string): Promise<string | undefined> {
   );
 }
 
-/** Makes a recovered directory the seat, in place of the validator that it was recovered for. */
-async function seatRecovery(root: string, dataDir: string): Promise<void> {
+/** Makes a recovered directory the validator's directory, in place of the validator that it was recovered for. */
+async function adoptRecovery(root: string, dataDir: string): Promise<void> {
   const group = await groupIn(dataDir);
   if (group === undefined || group.recovers.length === 0) return;
   const isValidator = (await validatorFiles(dataDir, true).beganAt(group)) !== undefined;
-  if (isValidator && (await groupIdIn(await seatIn(root))) !== idOf(group)) {
+  if (isValidator && (await groupIdIn(await validatorDirIn(root))) !== idOf(group)) {
     await replaceWhole(join(root, 'seat'), dataDir);
   }
 }

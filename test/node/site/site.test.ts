@@ -62,7 +62,7 @@ it('takes no directory of another mesh whose name begins alike', async () => {
   const first = await start('app', join(state, 'app-billing'));
   await first.close();
   const second = await start('app');
-  expect(second.seat).toBe(first.dataDir);
+  expect(second.validatorDir).toBe(first.dataDir);
   expect(second.dataDir).toBe(join(state, 'app', 'node-1'));
 });
 
@@ -128,7 +128,7 @@ describe('the directory `joined` of earlier releases', () => {
       code: 'DATA_DIR_UNUSABLE',
       data: { reason: 'two-directories', directories: [own, joined] },
     });
-    for (const dataDir of [own, joined]) expect((await start('app', dataDir)).seat).toBe(dataDir);
+    for (const dataDir of [own, joined]) expect((await start('app', dataDir)).validatorDir).toBe(dataDir);
     for (const site of open) await site.close();
     await rename(own, join(state, 'away'));
     expect((await start('app')).dataDir).toBe(joined);
@@ -148,7 +148,7 @@ it('founds nothing anew where the disk of the seat is missing', async () => {
   await rm(join(state, 'disk'), { recursive: true });
   await expect(start('app')).rejects.toMatchObject({ code: 'DATA_DIR_UNUSABLE' });
   await writeFile(join(state, 'app', 'seat'), join(state, 'app', 'node-1'));
-  expect((await start('app')).seat).toBe(join(state, 'app', 'node-1'));
+  expect((await start('app')).validatorDir).toBe(join(state, 'app', 'node-1'));
 });
 
 it('keeps state in the home of the user, or below the data directory of a user without one', () => {

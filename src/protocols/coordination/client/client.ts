@@ -128,7 +128,7 @@ export class CommandClient {
   }
 
   /** Returns a call's timeout in milliseconds. For a call without one, throws if no validator is reachable. */
-  patience(timeoutMs: number | undefined): number {
+  timeoutOf(timeoutMs: number | undefined): number {
     if (timeoutMs === undefined) this.#parts.checkReach?.();
     return timeoutMs ?? this.#parts.timeoutMs;
   }
@@ -143,11 +143,11 @@ export class CommandClient {
   }
 
   async #send(command: Sent, options: RetryOptions, order: (command: Sent) => Promise<Answer>): Promise<Answer> {
-    return this.#sender.send(command, options, options.withinMs ?? this.patience(options.timeoutMs), order);
+    return this.#sender.send(command, options, options.withinMs ?? this.timeoutOf(options.timeoutMs), order);
   }
 
   async #order(command: Sent, options: OrderingOptions | undefined): Promise<Answer> {
-    this.patience(options?.timeoutMs);
+    this.timeoutOf(options?.timeoutMs);
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
     const { ordering } = this.#parts;
@@ -179,7 +179,7 @@ export class CommandClient {
   async retry<T>(attempt: (options: OrderingOptions) => Promise<T>, options: RetryOptions = {}): Promise<T> {
     const { signal, retryUnsent = false } = options;
     const isBounded = options.withinMs !== undefined;
-    const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.patience(options.timeoutMs);
+    const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.timeoutOf(options.timeoutMs);
     const { withinMs = timeoutMs } = options;
     const { clock, rng } = this.#parts;
     const until = clock.now() + withinMs;
@@ -204,7 +204,7 @@ export class CommandClient {
 
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
-    this.patience(options?.timeoutMs);
+    this.timeoutOf(options?.timeoutMs);
     const within = this.#gate.holds(query) ? await this.#gate.wait(options) : options;
     const answer = await this.#ask(query, within);
     if (!this.#gate.mayBeTooNew(answer)) return answer;

@@ -11,8 +11,8 @@ export interface Refusals<Limit extends string, Reason extends string> {
   /** For the reducer: returns a `LIMIT_EXCEEDED` refusal. */
   tooMany(what: Limit, limit: number, about?: Details<Reason, Limit>): Answer;
   /** For handles: returns the value of an answer, or throws its refusal as an error. */
-  accepted(answer: Answer, sentences?: ErrorMessages): Value;
-  refusalError(refusal: Refusal, sentences: ErrorMessages): QuorateError;
+  accepted(answer: Answer, messages?: ErrorMessages): Value;
+  refusalError(refusal: Refusal, messages: ErrorMessages): QuorateError;
   reasonIn(data: ErrorData): string;
 }
 
@@ -23,7 +23,7 @@ export type ReasonOf<Refused extends (code: ErrorCode, data: never) => Answer> =
 
 /**
  * Declares the refusals of one primitive. Its reducer can then use only these codes and the common ones. `handled`
- * lists the reasons that need no text here, because the handles act on them or word them in their own sentences.
+ * lists the reasons that need no text here, because the handles act on them or word them in their own messages.
  */
 export function defineRefusals<
   Limit extends string = never,
@@ -33,8 +33,8 @@ export function defineRefusals<
   return {
     refused: (code, data = {}) => ({ ok: false, code, data }),
     tooMany: (what, limit, about) => ({ ok: false, code: 'LIMIT_EXCEEDED', data: { ...about, what, limit } }),
-    accepted: (answer, sentences) => unwrap(answer, sentences, wording),
-    refusalError: (refusal, sentences) => refusalError(refusal, sentences, wording),
+    accepted: (answer, messages) => unwrap(answer, messages, wording),
+    refusalError: (refusal, messages) => refusalError(refusal, messages, wording),
     reasonIn: (data) => reasonIn(data, wording),
   };
 }

@@ -35,7 +35,7 @@ interface Waiter {
 /** One for each node, shared by its queues and workflows. Suspects begin in the order of their arrival. */
 export class Suspects {
   readonly #clock: Clock;
-  readonly #line = new Set<Waiter>();
+  readonly #queue = new Set<Waiter>();
   #free = wholeProcess;
 
   constructor(clock: Clock) {
@@ -48,11 +48,11 @@ export class Suspects {
     const waiter = { share: shareOf(losses, maxLosses), admit };
     let hasLeft = false;
     const leave = (): void => {
-      if (!hasLeft && !this.#line.delete(waiter)) this.#free += waiter.share;
+      if (!hasLeft && !this.#queue.delete(waiter)) this.#free += waiter.share;
       hasLeft = true;
       this.#admit();
     };
-    this.#line.add(waiter);
+    this.#queue.add(waiter);
     this.#admit();
     try {
       await untilAborted(promise, signal);
@@ -70,10 +70,10 @@ export class Suspects {
   }
 
   #admit(): void {
-    for (const waiter of this.#line) {
+    for (const waiter of this.#queue) {
       if (waiter.share > this.#free) return;
       this.#free -= waiter.share;
-      this.#line.delete(waiter);
+      this.#queue.delete(waiter);
       waiter.admit();
     }
   }

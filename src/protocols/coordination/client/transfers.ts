@@ -20,7 +20,7 @@ export interface Transfer {
   onProgress(): void;
 }
 
-interface Place {
+interface Waiter {
   readonly weight: number;
   readonly start: () => void;
 }
@@ -28,7 +28,7 @@ interface Place {
 export class Transfers {
   readonly #clock: Clock;
   readonly #capacity: number;
-  readonly #queue = new Set<Place>();
+  readonly #queue = new Set<Waiter>();
   readonly #open = new Set<AbortController>();
   #weight = 0;
   #progressAt = Number.NEGATIVE_INFINITY;
@@ -40,33 +40,33 @@ export class Transfers {
     this.#capacity = capacity;
   }
 
-  async run<T>(weight: number, patience: TransferOptions, work: (transfer: Transfer) => Promise<T>): Promise<T> {
+  async run<T>(weight: number, limits: TransferOptions, work: (transfer: Transfer) => Promise<T>): Promise<T> {
     const turn = Promise.withResolvers<void>();
-    const place = { weight, start: turn.resolve };
-    this.#queue.add(place);
+    const waiter = { weight, start: turn.resolve };
+    this.#queue.add(waiter);
     this.#admit();
     try {
-      if (this.#queue.has(place)) await this.behind(turn.promise, patience);
+      if (this.#queue.has(waiter)) await this.behind(turn.promise, limits);
       let progressAt = this.#clock.now();
       const onProgress = (): void => {
         progressAt = this.#clock.now();
         this.#progressAt = progressAt;
       };
       return await this.#watched(
-        patience,
+        limits,
         () => progressAt,
         (signal) => work({ signal, onProgress }),
       );
     } finally {
-      if (!this.#queue.delete(place)) this.#weight -= weight;
+      if (!this.#queue.delete(waiter)) this.#weight -= weight;
       this.#admit();
     }
   }
 
   /** Waits behind other transfers, for as long as any of them makes progress. */
-  behind<T>(promise: Promise<T>, patience: TransferOptions): Promise<T> {
+  behind<T>(promise: Promise<T>, limits: TransferOptions): Promise<T> {
     return this.#watched(
-      patience,
+      limits,
       () => this.#progressAt,
       () => promise,
     );
@@ -83,11 +83,11 @@ export class Transfers {
   }
 
   #admit(): void {
-    for (const place of this.#queue) {
-      if (this.#weight + place.weight > this.#capacity) return;
-      this.#queue.delete(place);
-      this.#weight += place.weight;
-      place.start();
+    for (const waiter of this.#queue) {
+      if (this.#weight + waiter.weight > this.#capacity) return;
+      this.#queue.delete(waiter);
+      this.#weight += waiter.weight;
+      waiter.start();
     }
   }
 

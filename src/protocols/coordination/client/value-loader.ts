@@ -34,8 +34,8 @@ export class ValueLoader {
 
   async load(value: ValueReference, stallMs: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
     if (value.bytes > maxLargeValueBytes) throw malformed(value);
-    const patience = { stallMs, signal, stalled: () => unavailable(value, stallMs) };
-    const loaded = await this.#transfers.run(Math.max(leastBytes, value.bytes), patience, (transfer) =>
+    const limits = { stallMs, signal, stalled: () => unavailable(value, stallMs) };
+    const loaded = await this.#transfers.run(Math.max(leastBytes, value.bytes), limits, (transfer) =>
       assemble(value, this.#insisting(value, stallMs, transfer)),
     );
     if (typeof loaded === 'string') throw malformed(value);

@@ -34,7 +34,7 @@ export interface SenderParts {
 /** One call of `send`. */
 interface Sending {
   readonly options: RetryOptions;
-  readonly patience: TransferOptions;
+  readonly limits: TransferOptions;
   readonly cuts: Map<Uint8Array, CutValue>;
   /** True if a reservation may have ended: another command has had one of these values. */
   isShared: boolean;
@@ -68,8 +68,8 @@ export class ValueSender {
     order: (command: Sent) => Promise<Answer>,
   ): Promise<Answer> {
     const failed = new AbortController();
-    const patience = { stallMs, signal: firstOf(failed.signal, options.signal), stalled: () => notStored(stallMs) };
-    const sending: Sending = { options, patience, cuts: new Map(), isShared: false };
+    const limits = { stallMs, signal: firstOf(failed.signal, options.signal), stalled: () => notStored(stallMs) };
+    const sending: Sending = { options, limits, cuts: new Map(), isShared: false };
     const { before, pass } = this.#enterLane(options.lane);
     const values = new Set<Uint8Array>();
     replaced(command, (value) => values.add(value));
@@ -79,7 +79,7 @@ export class ValueSender {
         const [began, { epoch }] = [this.#parts.clock.now(), this.#parts.ordering.values];
         answer = await this.#storeAll(values, sending);
         if (answer !== undefined) return answer;
-        if (before !== undefined) await this.#transfers.behind(before, patience);
+        if (before !== undefined) await this.#transfers.behind(before, limits);
         const ordered = order(replaced(command, (value) => referenceOf(value, sending)) as Sent);
         // A command that may have to be sent again must not be overtaken.
         if (!sending.isShared && this.#parts.clock.now() < began + reservationMs / 2) pass();
@@ -114,7 +114,7 @@ export class ValueSender {
   #storeAll(values: ReadonlySet<Uint8Array>, sending: Sending): Promise<Answer | undefined> {
     return new Promise((resolve, reject) => {
       const all = [...values].map(async (value) => {
-        const refusal = await this.#transfers.run(1, sending.patience, (run) => this.#store(value, sending, run));
+        const refusal = await this.#transfers.run(1, sending.limits, (run) => this.#store(value, sending, run));
         if (refusal !== undefined) resolve(refusal);
       });
       Promise.all(all).then(() => resolve(undefined), reject);

@@ -53,7 +53,7 @@ export class Certifier {
         { timeoutMs: Math.max(1, Math.min(timeoutMs - spent, Math.max(repeatMs, spent))), signal },
       );
       if (result !== undefined) return result;
-      // That there is no result counts only from a validator of this epoch. Others lag, or have lost their seat.
+      // That there is no result counts only from a validator of this epoch. Others lag, or were removed.
       const current = new Map([...answers].filter(([, { epoch }]) => epoch === group.epoch));
       const open = [...current.values()].filter(({ statement }) => statement === undefined).length;
       const isLate = clock.now() - began >= timeoutMs;

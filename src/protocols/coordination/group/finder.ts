@@ -9,6 +9,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { Network } from '../../../p2p/network.ts';
+import { type AnnouncementsParts, GroupAnnouncements, type SplitBrain } from './announcements.ts';
 import {
   continues,
   decodeDefinition,
@@ -19,7 +20,6 @@ import {
   maxDefinitionBytes,
 } from './definition.ts';
 import { type GroupFrame, maxGroupFrameBytes } from './frames.ts';
-import { type Rivalry, Rivals, type RivalsParts } from './rivals.ts';
 import type { GroupTools } from './traffic.ts';
 
 /** How many peers a starting node asks for the group. Two matching answers settle it. */
@@ -45,7 +45,7 @@ export interface FinderParts {
   readonly pinned: string | undefined;
   readonly memory: GroupMemory;
   /** The shared entries in which live validators announce their group. */
-  readonly entries: RivalsParts['entries'];
+  readonly entries: AnnouncementsParts['entries'];
   readonly network: Pick<Network, 'peers' | 'on'>;
   /** Returns the encoded succession from the founders to the latest validators known here. */
   readonly succession: () => Uint8Array | undefined;
@@ -55,12 +55,12 @@ export interface FinderParts {
   /** `from` lists the peers that the group was learnt from, if any. */
   readonly onFound: (definition: GroupDefinition, from: readonly NodeId[]) => void;
   /** Called when a rival group appears or disappears, or when precedence changes. */
-  readonly onRivalry: (rivalry: Rivalry | undefined) => void;
+  readonly onSplitBrain: (splitBrain: SplitBrain | undefined) => void;
   readonly onConflict: (message: string) => void;
 }
 
 export class GroupFinder {
-  readonly rivals: Rivals;
+  readonly announcements: GroupAnnouncements;
   readonly #parts: FinderParts;
   /** The group that each peer has named so far. */
   readonly #said = new Map<NodeId, GroupDefinition>();
@@ -84,9 +84,9 @@ export class GroupFinder {
 
   constructor(parts: FinderParts) {
     this.#parts = parts;
-    const { tools, meshName, founders, pinned, entries, isValidator, onRivalry } = parts;
+    const { tools, meshName, founders, pinned, entries, isValidator, onSplitBrain } = parts;
     this.#named = founders === undefined ? pinned : idOf(defineGroup(meshName, founders.validators, founders.f));
-    this.rivals = new Rivals({
+    this.announcements = new GroupAnnouncements({
       entries,
       clock: tools.clock,
       pinned: pinned !== undefined,
@@ -94,10 +94,10 @@ export class GroupFinder {
       onEntries: (authors) => {
         const own = this.#definition && idOf(this.#definition);
         // A validator that this node does not know shows that the validators have changed.
-        const isNews = (author: NodeId): boolean => this.rivals.groupOf(author) === own && !isValidator(author);
+        const isNews = (author: NodeId): boolean => this.announcements.groupOf(author) === own && !isValidator(author);
         this.ask([...authors].filter((author) => own === undefined || isNews(author)));
       },
-      onChange: onRivalry,
+      onChange: onSplitBrain,
     });
   }
 
@@ -178,7 +178,7 @@ export class GroupFinder {
     this.#isStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#settling?.cancel();
-    this.rivals.stop();
+    this.announcements.stop();
     await this.#remembering;
   }
 
@@ -233,13 +233,14 @@ export class GroupFinder {
   }
 
   /**
-   * Accepts the group that a quorum announces in its own feeds (`rivals.ts`). Otherwise accepts a group that two peers
+   * Accepts the group that a quorum announces in its own feeds (`announcements.ts`). Otherwise accepts a group that two peers
    * name, or that one names uncontradicted. Any peer can claim a recovery, so a named group must match exactly.
    */
   #hear(definition: GroupDefinition): void {
     if (this.#isStopped || this.#heard !== undefined) return;
-    const standing = this.#named ?? this.rivals.present[0]?.group;
-    const isSettled = standing === undefined ? this.#supporters(definition).length >= 2 : standing === idOf(definition);
+    const preferred = this.#named ?? this.announcements.present[0]?.group;
+    const isSettled =
+      preferred === undefined ? this.#supporters(definition).length >= 2 : preferred === idOf(definition);
     if (isSettled) this.#learn(definition);
     else if (this.#named === undefined)
       this.#settling ??= this.#parts.tools.clock.after(settleMs, () => this.#decide());
@@ -282,7 +283,7 @@ export class GroupFinder {
     if (this.#definition !== undefined || this.#isStopped) return;
     this.#definition = definition;
     this.#parts.onFound(definition, from);
-    this.rivals.judge();
+    this.announcements.judge();
     this.#found.resolve();
     for (const peer of this.#unanswered) this.onWhich(peer);
     this.#unanswered.clear();

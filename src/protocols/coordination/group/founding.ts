@@ -49,7 +49,7 @@ export class Founding {
   readonly #confirmed = new Map<NodeId, number>();
   /** Since when a majority of the hosts has been reachable. */
   #reachableSince: number | undefined;
-  #isStanding = false;
+  #isCandidate = false;
 
   constructor(self: NodeId) {
     this.#self = self;
@@ -60,11 +60,11 @@ export class Founding {
     const { hosts, needed, peers } = this.#hostsIn(list);
     const isReachable = peers.length + 1 >= needed;
     this.#reachableSince = isReachable ? (this.#reachableSince ?? now) : undefined;
-    const place = list.findIndex(({ peer }) => peer === this.#self);
-    const turns = needed === 1 ? 0 : Math.min(place < 0 ? maxTurns : place, maxTurns);
+    const rank = list.findIndex(({ peer }) => peer === this.#self);
+    const turns = needed === 1 ? 0 : Math.min(rank < 0 ? maxTurns : rank, maxTurns);
     const dueForMs = now - (this.#reachableSince ?? Number.POSITIVE_INFINITY) - turns * turnMs;
-    this.#isStanding = dueForMs >= 0 && (this.#promisedTo(now) ?? this.#self) === this.#self;
-    if (!this.#isStanding) return { kind: 'wait' };
+    this.#isCandidate = dueForMs >= 0 && (this.#promisedTo(now) ?? this.#self) === this.#self;
+    if (!this.#isCandidate) return { kind: 'wait' };
     const confirmed = peers.filter((peer) => this.#hasConfirmed(peer, now));
     // Of hosts that start together, the one that has data to load tends to answer last.
     if (confirmed.length + 1 < (dueForMs < turnMs ? hosts : needed)) return { kind: 'ask', peers };
@@ -76,8 +76,8 @@ export class Founding {
   onAsked(candidate: NodeId, list: readonly ListedAddress[], now: number): boolean {
     if (!list.some(({ peer }) => peer === candidate)) return false;
     if ((this.#promisedTo(now) ?? candidate) !== candidate) return false;
-    if (this.#isStanding && this.#self < candidate) return false;
-    this.#isStanding = false;
+    if (this.#isCandidate && this.#self < candidate) return false;
+    this.#isCandidate = false;
     this.#promise = { to: candidate, until: now + promiseMs };
     return true;
   }

@@ -3,10 +3,10 @@
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { duration } from '../../../base/reporting/duration.ts';
+import type { SplitBrain } from './announcements.ts';
 import { describeFounding, type FoundingStatus } from './founding.ts';
-import type { Rivalry } from './rivals.ts';
 
-export function twoGroups(name: string, { own, other }: Rivalry, isNamed: boolean): QuorateError {
+export function twoGroups(name: string, { own, other }: SplitBrain, isNamed: boolean): QuorateError {
   const first = isNamed ? 'start this node again without coordination.validators (--validators), and ' : '';
   return new QuorateError(
     'REJECTED',

@@ -1,6 +1,6 @@
 /**
  * Orders commands through the validators of the mesh. Every node is their client (`session.ts`), and a validator also
- * runs a replica (`validator-seat.ts`). Commands and queries wait until the group is found (`finder.ts`) or
+ * runs a replica (`validator-lifecycle.ts`). Commands and queries wait until the group is found (`finder.ts`) or
  * founded (`founding.ts`). When the node switches to another group (`switching.ts`), both are replaced.
  */
 
@@ -13,12 +13,12 @@ import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../client/ordering.ts';
 import { GroupValues } from '../values/group-values.ts';
+import type { SplitBrain } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
 import { FoundingDriver, type FoundingRole } from './founding-driver.ts';
 import { switched } from './group-errors.ts';
-import type { Rivalry } from './rivals.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
 import { SessionGate } from './session-gate.ts';
@@ -27,9 +27,9 @@ import { StateLinks } from './state/state-links.ts';
 import { Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
-import { isFullDisk, type SeatEvent, type SeatParts, ValidatorSeat } from './validator-seat.ts';
+import { isFullDisk, type LifecycleParts, type ValidatorEvent, ValidatorLifecycle } from './validator-lifecycle.ts';
 
-export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<SeatParts, 'trustChanges'> {
+export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<LifecycleParts, 'trustChanges'> {
   /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
   /** True if any member may become a validator. Default false. */
@@ -38,7 +38,7 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
-    Pick<SeatParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
+    Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
     Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge'> {
   readonly network: Network;
   readonly protocolSuffix?: string;
@@ -60,11 +60,11 @@ export interface GroupOrderingParts
 export type GroupEvent =
   | { readonly kind: 'learned'; readonly definition: GroupDefinition }
   | { readonly kind: 'group'; readonly group: Group }
-  | SeatEvent
+  | ValidatorEvent
   /** This node leaves its group for another one. `learned` follows. */
   | { readonly kind: 'switched'; readonly former: string; readonly group: string; readonly reason: SwitchReason }
   /** A rival group of validators has appeared in this mesh, or has disappeared. */
-  | { readonly kind: 'rivalry'; readonly rivalry: Rivalry | undefined };
+  | { readonly kind: 'splitBrain'; readonly splitBrain: SplitBrain | undefined };
 
 interface Subscription {
   readonly topic: string;
@@ -86,11 +86,11 @@ export class GroupOrdering implements Ordering {
   readonly #subscriptions = new Set<Subscription>();
   readonly #stopping = new AbortController();
   #session: GroupSession | undefined;
-  #seat: ValidatorSeat;
+  #lifecycle: ValidatorLifecycle;
   /** The hexadecimal id of the session's group. */
   #group: string | undefined;
-  /** Resolves when the seats of former groups have closed their logs. */
-  #vacated: Promise<unknown> = Promise.resolve();
+  /** Resolves when the validators of former groups have closed their logs. */
+  #logsClosed: Promise<unknown> = Promise.resolve();
   #stopped: Promise<void> | undefined;
 
   constructor(parts: GroupOrderingParts) {
@@ -113,7 +113,7 @@ export class GroupOrdering implements Ordering {
         this.#session?.client.onLink(peer, isOpen);
       },
       onOpened: (peer) => this.#session?.events.resubscribe(peer),
-      onGone: (peer) => this.#seat.forget(peer),
+      onGone: (peer) => this.#lifecycle.forget(peer),
     });
     this.#tools = {
       identity,
@@ -128,7 +128,7 @@ export class GroupOrdering implements Ordering {
       },
       wouldDiverge: parts.wouldDiverge,
       ownFailure: () => this.failure,
-      keepValues: (kept) => this.values.keeperOf(kept),
+      replicateValues: (kept) => this.values.replicatorFor(kept),
       onError: parts.onListenerError,
     };
     const links = {
@@ -144,18 +144,18 @@ export class GroupOrdering implements Ordering {
       tools: this.#tools,
       timeoutMs: parts.options.timeoutMs,
       signal: this.#stopping.signal,
-      seat: () => this.#seat,
+      lifecycle: () => this.#lifecycle,
       definition: () => this.definition,
     });
     this.values = new GroupValues({
       ...links,
-      keeper: () => (this.validator ?? this.#seat.learner)?.values,
+      replicator: () => (this.validator ?? this.#lifecycle.learner)?.values,
       query: (query, signal) => this.query(query, { signal }),
       onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
     });
     this.preparation = this.#state.preparation;
     this.#finder = this.#makeFinder();
-    this.#seat = this.#makeSeat();
+    this.#lifecycle = this.#makeLifecycle();
     this.#switching = this.#makeSwitching();
     this.#gate = new SessionGate({
       clock,
@@ -200,7 +200,7 @@ export class GroupOrdering implements Ordering {
   /** Returns the groups that a quorum announces, and this node's own, whose hexadecimal ids start with `prefix`. */
   groupsLike(prefix: string): string[] {
     const own = this.#group === undefined ? [] : [this.#group];
-    const all = new Set([...own, ...this.#finder.rivals.present.map(({ group }) => group)]);
+    const all = new Set([...own, ...this.#finder.announcements.present.map(({ group }) => group)]);
     return [...all].filter((group) => group.startsWith(prefix));
   }
 
@@ -215,10 +215,10 @@ export class GroupOrdering implements Ordering {
   }
 
   async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
-    const passage = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
-    this.#gate.requireStanding();
+    const call = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
+    this.#gate.requireWritable();
     try {
-      return await passage.session.client.submit(command, passage);
+      return await call.session.client.submit(command, call);
     } catch (error) {
       this.#noteSilence(error);
       throw this.#isCutShort(error) ? switched(error) : error;
@@ -226,13 +226,13 @@ export class GroupOrdering implements Ordering {
   }
 
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
-    const passage = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
-    const { session } = passage;
+    const call = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
+    const { session } = call;
     const local = options.consistency === 'local';
     const own = local && this.validator?.servesIn(session.client.group) ? this.validator.query(query) : undefined;
     if (own !== undefined) return own;
     try {
-      return await session.query(query, !local, passage);
+      return await session.query(query, !local, call);
     } catch (error) {
       this.#noteSilence(error);
       if (this.#isCutShort(error)) return this.query(query, options);
@@ -256,7 +256,7 @@ export class GroupOrdering implements Ordering {
   /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   async reconfigure(validators: readonly NodeId[], f: number, options: OrderingOptions = {}): Promise<number> {
     const { session, ...within } = await this.#gate.pass(options);
-    this.#gate.requireStanding();
+    this.#gate.requireWritable();
     return session.client.reconfigure(validators, f, within);
   }
 
@@ -284,25 +284,25 @@ export class GroupOrdering implements Ordering {
   }
 
   get validator(): Validator | undefined {
-    return this.#seat.validator;
+    return this.#lifecycle.validator;
   }
 
   /** The bytes copied so far, while a replica of this node gets its state from others. */
   get copiedBytes(): number | undefined {
-    return (this.validator ?? this.#seat.learner)?.copiedBytes;
+    return (this.validator ?? this.#lifecycle.learner)?.copiedBytes;
   }
 
   /** When damage was last found in the stores of this node's validator, on the wall clock. */
   get damagedAt(): number | undefined {
-    return this.#seat.stores.damagedAt;
+    return this.#lifecycle.stores.damagedAt;
   }
 
   get failure(): QuorateError | undefined {
-    return this.#seat.failure;
+    return this.#lifecycle.failure;
   }
 
-  get rivalry(): Rivalry | undefined {
-    return this.#finder.rivals.rivalry;
+  get splitBrain(): SplitBrain | undefined {
+    return this.#finder.announcements.splitBrain;
   }
 
   /** What this node waits for, while it knows no group and may found one. */
@@ -333,7 +333,7 @@ export class GroupOrdering implements Ordering {
 
   /** The validators that are alive and announce that they validate for this group. */
   get present(): readonly NodeId[] {
-    return this.group?.validators.filter((id) => this.#finder.rivals.groupOf(id) === this.#group) ?? [];
+    return this.group?.validators.filter((id) => this.#finder.announcements.groupOf(id) === this.#group) ?? [];
   }
 
   /** Idempotent. Resolves when the log is closed. */
@@ -348,7 +348,7 @@ export class GroupOrdering implements Ordering {
     this.#founding?.stop();
     this.#switching.stop();
     this.#session?.stop();
-    await Promise.all([this.#seat.stop(), this.#vacated]);
+    await Promise.all([this.#lifecycle.stop(), this.#logsClosed]);
     this.#traffic.stop();
     this.#state.stop();
     this.values.stop();
@@ -375,26 +375,26 @@ export class GroupOrdering implements Ordering {
         }
         this.#open(definition);
       },
-      onRivalry: (rivalry) => {
-        this.#gate.onRivalry();
-        this.#switching.onRivalry();
-        onEvent({ kind: 'rivalry', rivalry });
+      onSplitBrain: (splitBrain) => {
+        this.#gate.onSplitBrain();
+        this.#switching.onSplitBrain();
+        onEvent({ kind: 'splitBrain', splitBrain });
       },
       onConflict: (message) => log('error', message),
     });
   }
 
-  #makeSeat(): ValidatorSeat {
+  #makeLifecycle(): ValidatorLifecycle {
     const { makeMachine, openLog, stores, validatorSince, options, onEvent } = this.#parts;
-    const vacated = this.#vacated;
-    return new ValidatorSeat({
+    const logsClosed = this.#logsClosed;
+    return new ValidatorLifecycle({
       tools: this.#tools,
       makeMachine,
       validatorSince,
       onEvent,
-      openLog: (definition) => vacated.then(() => openLog(definition)),
+      openLog: (definition) => logsClosed.then(() => openLog(definition)),
       stores: {
-        openStore: (definition, name) => vacated.then(() => stores.openStore(definition, name)),
+        openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),
         removeStore: (definition, name) => stores.removeStore(definition, name),
         salvageValues: stores.salvageValues?.bind(stores),
       },
@@ -402,7 +402,7 @@ export class GroupOrdering implements Ordering {
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
       loadMachine: this.#parts.loadMachine,
       trustChanges: options.trustChanges,
-      rivals: this.#finder.rivals,
+      announcements: this.#finder.announcements,
       submit: (command) => this.submit(command),
       reconfigure: (validators, f) => this.reconfigure(validators, f),
       onSuccession: (succession) => this.#session?.client.receive(this.self, succession),
@@ -421,13 +421,13 @@ export class GroupOrdering implements Ordering {
         // The replica may know of a change that the client does not, and the other way round.
         const groups = [this.group, this.validator?.group];
         const isRemoved = this.validator !== undefined && groups.every((one) => one && !isValidator(one, this.self));
-        return isRemoved ? undefined : this.#seat.holdings;
+        return isRemoved ? undefined : this.#lifecycle.logState;
       },
       onSwitched: (former, definition, reason) => {
         this.#session?.stop();
-        this.#vacated = Promise.all([this.#vacated, this.#seat.stop()]);
-        this.#seat = this.#makeSeat();
-        this.#finder.rivals.withdraw();
+        this.#logsClosed = Promise.all([this.#logsClosed, this.#lifecycle.stop()]);
+        this.#lifecycle = this.#makeLifecycle();
+        this.#finder.announcements.withdraw();
         onEvent({ kind: 'switched', former: idOf(former), group: idOf(definition), reason });
         this.#resume(definition).catch((error: unknown) =>
           onListenerError(error, 'looking for the log of a validator'),
@@ -438,9 +438,9 @@ export class GroupOrdering implements Ordering {
 
   /** Starts the validator if this node is a founder, or has a log of the group. */
   async #resume(definition: GroupDefinition): Promise<void> {
-    const seat = this.#seat;
+    const lifecycle = this.#lifecycle;
     const validates = isValidator(definition.founders, this.self) || (await this.#parts.validatedBefore(definition));
-    if (validates) await seat.take(definition);
+    if (validates) await lifecycle.start(definition);
   }
 
   #open(definition: GroupDefinition): void {
@@ -454,13 +454,13 @@ export class GroupOrdering implements Ordering {
       machine: makeMachine(),
       onGroup: (group) => {
         onEvent({ kind: 'group', group });
-        if (isValidator(group, this.self)) void this.#seat.take(definition);
+        if (isValidator(group, this.self)) void this.#lifecycle.start(definition);
       },
     });
     for (const one of this.#subscriptions) one.remove = this.#session.events.subscribe(one.topic, one.subscriber);
     if (isSwitch) this.#session.events.useGroup(definition.founders); // Tells the subscribers to read again.
     onEvent({ kind: 'learned', definition });
-    if (isValidator(definition.founders, this.self)) void this.#seat.take(definition);
+    if (isValidator(definition.founders, this.self)) void this.#lifecycle.start(definition);
   }
 
   /** If the validators do not respond, asks the peers whether they have changed. */
@@ -474,7 +474,7 @@ export class GroupOrdering implements Ordering {
   }
 
   #recipients(): Recipients {
-    const { validator, learner } = this.#seat;
+    const { validator, learner } = this.#lifecycle;
     return {
       traffic: this.#traffic,
       finder: this.#finder,

@@ -117,7 +117,7 @@ export function validatorsWithout(
   const isListed = candidates.some((one) => one.id === first && one.isListed);
   // If two remain, keep only one, which can continue alone.
   if (validators.length < fewest || !isListed) return [first];
-  // Two are a majority of three. The third seat stays with this node, whose disk is up to date.
+  // Two are a majority of three. The third is this node, whose disk is up to date.
   return heirs.length < 2 ? undefined : [...heirs, leaving].slice(0, fewest);
 }
 

@@ -31,12 +31,12 @@ const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribe
 export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, number: number): void {
   const { traffic, finder, group, session, validator, learner } = to;
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
-  const theirs = finder.rivals.groupOf(from);
+  const theirs = finder.announcements.groupOf(from);
   if (theirs !== undefined && theirs !== group) {
     traffic.count('coordination: another group');
     return;
   }
-  if (number === messageNumbers.request && finder.rivals.rivalry?.givesWay === true) {
+  if (number === messageNumbers.request && finder.announcements.splitBrain?.givesWay === true) {
     traffic.count('agreement: this group gives way to another');
     return;
   }

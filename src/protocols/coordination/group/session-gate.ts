@@ -25,7 +25,7 @@ interface GateParts {
 }
 
 /** The session for a call, and what is left of its time. */
-interface Passage extends ClientRequestOptions {
+interface SessionCall extends ClientRequestOptions {
   readonly session: GroupSession;
 }
 
@@ -49,12 +49,12 @@ export class SessionGate {
     return this.#isLeaving ? undefined : this.#parts.session();
   }
 
-  onRivalry(): void {
+  onSplitBrain(): void {
     this.#yieldedAt = this.#parts.clock.now();
   }
 
   /** Returns undefined if the call must wait. Throws if it was aborted, or this node has stopped. */
-  passNow({ signal, timeoutMs = this.#parts.timeoutMs }: OrderingOptions): Passage | undefined {
+  passNow({ signal, timeoutMs = this.#parts.timeoutMs }: OrderingOptions): SessionCall | undefined {
     signal?.throwIfAborted();
     this.#parts.stopping.throwIfAborted();
     const session = this.current;
@@ -62,9 +62,9 @@ export class SessionGate {
   }
 
   /** Throws like `passNow`, and `NO_VALIDATORS` on timeout. */
-  async pass(options: OrderingOptions): Promise<Passage> {
-    const passage = this.passNow(options);
-    if (passage !== undefined) return passage;
+  async pass(options: OrderingOptions): Promise<SessionCall> {
+    const call = this.passNow(options);
+    if (call !== undefined) return call;
     const { clock, switching, stopping, session } = this.#parts;
     const { signal, timeoutMs = this.#parts.timeoutMs } = options;
     const until = clock.now() + timeoutMs;
@@ -79,15 +79,15 @@ export class SessionGate {
   }
 
   /** Throws if this node's group gives way to another, and so takes no command. */
-  requireStanding(): void {
-    const { rivals, definition, isNamed } = this.#parts.finder;
-    if (rivals.rivalry?.givesWay !== true || definition === undefined) return;
-    throw twoGroups(definition.name, rivals.rivalry, isNamed);
+  requireWritable(): void {
+    const { announcements, definition, isNamed } = this.#parts.finder;
+    if (announcements.splitBrain?.givesWay !== true || definition === undefined) return;
+    throw twoGroups(definition.name, announcements.splitBrain, isNamed);
   }
 
   get #isLeaving(): boolean {
     const { finder } = this.#parts;
-    return finder.rivals.rivalry?.givesWay === true && !finder.isNamed;
+    return finder.announcements.splitBrain?.givesWay === true && !finder.isNamed;
   }
 
   async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {

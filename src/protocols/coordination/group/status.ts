@@ -11,16 +11,16 @@ import type { GroupOrdering } from './group-ordering.ts';
 
 /** `needsValidators` is true for a node that needs them even before it has asked for any. */
 export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
-  const { definition, group, pending, waitingMs, present, validator, failure, rivalry, copiedBytes } = ordering;
+  const { definition, group, pending, waitingMs, present, validator, failure, splitBrain, copiedBytes } = ordering;
   const replica = validator?.replica.status();
   const values = group?.validators.includes(ordering.self) === true ? validator?.values : undefined;
   const [missingValues, lostValues, { damagedAt }] = [values?.missing ?? 0, values?.lost ?? 0, ordering];
   return {
-    rival: rivalry && {
-      group: rivalry.other.group,
-      validators: rivalry.other.validators,
-      stands: rivalry.givesWay,
-      isBlank: rivalry.other.isBlank,
+    rival: splitBrain && {
+      group: splitBrain.other.group,
+      validators: splitBrain.other.validators,
+      stands: splitBrain.givesWay,
+      isBlank: splitBrain.other.isBlank,
     },
     founding: ordering.founding,
     lacksValidators: definition === undefined && (needsValidators || ordering.isWanted),

@@ -1,5 +1,5 @@
 /**
- * Decides when a running node leaves its group of validators for a rival one (`rivals.ts`).
+ * Decides when a running node leaves its group of validators for a rival one (`announcements.ts`).
  *
  * Invariant: a node never leaves data behind by itself. It switches when nothing is lost by that, or when an operator
  * asks for it. A node whose options name its group switches only to a recovery of that group, and only when asked.
@@ -9,15 +9,15 @@ import { QuorateError } from '../../../base/errors.ts';
 import { every, type Timer } from '../../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { type Group, quorumOf } from '../../pbft/group.ts';
+import type { GroupEntries } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { GroupFinder } from './finder.ts';
-import type { GroupEntries } from './rivals.ts';
 import type { GroupTools } from './traffic.ts';
 
 export type SwitchReason = 'blank' | 'recovered' | 'moved' | 'asked';
 
 /** What a validator holds. */
-export interface Holdings {
+export interface LogState {
   /** The last sequence in its log. Infinite if the log cannot be read now. */
   readonly last: number;
   /** True if it has executed its whole log, and the state is blank. */
@@ -27,7 +27,7 @@ export interface Holdings {
 /** What a node knows while a rival group is present. */
 export interface SwitchFacts {
   /** Undefined if this node is not a validator. */
-  readonly held: Holdings | undefined;
+  readonly held: LogState | undefined;
   /** True if the rival takes precedence, or this node's group is absent. */
   readonly givesWay: boolean;
   /** True if a quorum of this node's group announces that it has decided nothing. */
@@ -62,7 +62,7 @@ export function reasonToSwitch(facts: SwitchFacts): SwitchReason | undefined {
 }
 
 const entriesKey = 'follow';
-/** How long an operator's request stands. It must not decide a later rivalry. */
+/** How long an operator's request stands. It must not decide a later split brain. */
 const askedMs = 60_000;
 const lookMs = 250;
 const askAgainMs = 1_000;
@@ -75,7 +75,7 @@ export interface SwitchingParts {
   readonly trustsMembers: boolean;
   /** Returns the validators of this node's group, as far as it knows them. */
   readonly group: () => Group | undefined;
-  readonly held: () => Holdings | undefined;
+  readonly held: () => LogState | undefined;
   readonly onSwitched: (former: GroupDefinition, definition: GroupDefinition, reason: SwitchReason) => void;
 }
 
@@ -92,15 +92,16 @@ export class Switching {
     this.#parts = parts;
   }
 
-  /** Resolves at the next switch, or the next change of the rivalry. */
+  /** Resolves at the next switch, or the next change of the split brain. */
   get next(): Promise<void> {
     return this.#changed.promise;
   }
 
   /** Starts or stops watching the rival. Call it when one appears or disappears. */
-  onRivalry(): void {
+  onSplitBrain(): void {
     const { finder, tools } = this.#parts;
-    if (finder.rivals.rivalry !== undefined) this.#stopLooks ??= every(tools.clock, lookMs, () => this.#look());
+    if (finder.announcements.splitBrain !== undefined)
+      this.#stopLooks ??= every(tools.clock, lookMs, () => this.#look());
     else {
       this.#stopLooks?.();
       this.#stopLooks = undefined;
@@ -112,9 +113,9 @@ export class Switching {
   /** Makes this node follow a present group, and asks the other members to do the same. */
   async follow(group: string, timeoutMs: number, signal: AbortSignal): Promise<void> {
     const { finder, entries, tools } = this.#parts;
-    const { rivalry, present } = finder.rivals;
+    const { splitBrain, present } = finder.announcements;
     // The others cannot follow a group without a quorum, even if it is this node's own.
-    if (rivalry !== undefined && !present.some((one) => one.group === group)) throw notFollowed(group, false);
+    if (splitBrain !== undefined && !present.some((one) => one.group === group)) throw notFollowed(group, false);
     this.#request?.expiry.cancel();
     this.#request = { group, expiry: tools.clock.after(askedMs, () => this.#withdraw()) };
     try {
@@ -145,7 +146,7 @@ export class Switching {
     const { finder, tools, entries, trustsMembers, held, group: validators } = this.#parts;
     const [former, group, now] = [finder.definition, validators(), tools.clock.now()];
     if (former === undefined || group === undefined) return;
-    const { present, rivalry } = finder.rivals;
+    const { present, splitBrain } = finder.announcements;
     const own = present.find((one) => one.group === idOf(former));
     const others = present.filter((one) => one !== own);
     const asked = new Set([...entries.of(entriesKey).values()].filter((entry) => v.is(groupId, entry)));
@@ -156,7 +157,7 @@ export class Switching {
     this.#absentSince = own === undefined ? (this.#absentSince ?? now) : undefined;
     if (rival === undefined) {
       // The rival was given up, and will not return with a flapping link.
-      if (asked.has(idOf(former))) finder.rivals.release();
+      if (asked.has(idOf(former))) finder.announcements.release();
       return;
     }
     const definition = finder.definitionOf(rival.group);
@@ -171,7 +172,7 @@ export class Switching {
     const stayed = group.validators.filter((id) => finder.groupOf(id) !== rival.group);
     const automatic = reasonToSwitch({
       held: held(),
-      givesWay: rivalry?.givesWay === true && rival === others[0],
+      givesWay: splitBrain?.givesWay === true && rival === others[0],
       isGroupBlank: own?.isBlank === true,
       absentMs: now - (this.#absentSince ?? now),
       recoveredAt: definition.recovers.find((one) => one.group === idOf(former))?.seq,

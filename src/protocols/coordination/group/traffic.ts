@@ -66,7 +66,7 @@ export interface GroupTools {
   readonly ownFailure: () => QuorateError | undefined;
   /** Returns true for a validator that may compute other results than this machine. It is given nothing to execute. */
   readonly wouldDiverge?: ((validator: NodeId, machine: CoordinationMachine) => boolean) | undefined;
-  readonly keepValues: GroupValues['keeperOf'];
+  readonly replicateValues: GroupValues['replicatorFor'];
   readonly onError: (error: unknown, where: string) => void;
 }
 

@@ -16,7 +16,7 @@ import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
-import type { ValueKeeper } from '../values/value-keeper.ts';
+import type { ValueReplicator } from '../values/value-replicator.ts';
 import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
@@ -24,12 +24,12 @@ import type { GroupFrame } from './frames.ts';
 import { DiskCheck } from './state/disk-check.ts';
 import { FlowControl } from './state/flow-control.ts';
 import { Reclaimer } from './state/reclaimer.ts';
-import { RowKeeper, type RowKeeperParts } from './state/row-keeper.ts';
+import { RowReplicator, type RowReplicatorParts } from './state/row-replicator.ts';
 import type { Stores } from './state/stores.ts';
 import type { GroupTools } from './traffic.ts';
 
 export interface ValidatorParts
-  extends Pick<RowKeeperParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
+  extends Pick<RowReplicatorParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
   /** Its tree is in `stores.rows`. */
@@ -63,12 +63,12 @@ const nobody = 'learner' as NodeId;
 
 export class Validator {
   readonly replica: ReplicaDriver;
-  readonly values: ValueKeeper;
+  readonly values: ValueReplicator;
   readonly events: EventServer;
   readonly flow: FlowControl;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
-  readonly #rows: RowKeeper;
+  readonly #rows: RowReplicator;
   readonly #check: DiskCheck;
   readonly #reclaimer: Reclaimer;
   #isStopped = false;
@@ -89,7 +89,7 @@ export class Validator {
     this.events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
     const { tree } = parts.machine;
-    this.#rows = new RowKeeper({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
+    this.#rows = new RowReplicator({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
     this.replica = new ReplicaDriver({
       setup: {
         self: parts.isLearner ? nobody : identity.id,
@@ -114,7 +114,7 @@ export class Validator {
       onEvent: (event) => this.#onEvent(event),
     });
     const { values } = parts.machine;
-    this.values = parts.tools.keepValues({
+    this.values = parts.tools.replicateValues({
       store: parts.stores.values,
       values: {
         stateOf: (value) => (this.replica.state.isDamaged ? undefined : values.stateOf(value)),

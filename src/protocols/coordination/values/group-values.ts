@@ -20,7 +20,7 @@ import type { CutValue } from './chunk-tree.ts';
 import { decodeValueFrame, encodeValueFrame, type ValueFrame, valueFrameBytes, valuesProtocol } from './frames.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
 import { Upload } from './upload.ts';
-import { type KeeperParts, type Supply, ValueKeeper } from './value-keeper.ts';
+import { type Supply, ValueReplicator, type ValueReplicatorParts } from './value-replicator.ts';
 
 /** A validator that has not confirmed is asked again this often, in milliseconds. */
 const askAgainMs = 500;
@@ -39,7 +39,7 @@ export interface GroupValuesParts {
   /** Returns the validators of an epoch, by default the current one. */
   readonly group: (epoch?: number) => Group | undefined;
   /** Undefined unless this node runs a validator. */
-  readonly keeper: () => ValueKeeper | undefined;
+  readonly replicator: () => ValueReplicator | undefined;
   /** Reads the agreed state, linearizably. */
   readonly query: (query: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
   readonly onMalformed: (peer: NodeId) => void;
@@ -64,7 +64,7 @@ export class GroupValues implements ValueCarrier {
     this.#chunks = new ChunkExchange({
       ...common,
       source: `values${protocolSuffix}`,
-      read: (hash, peer) => this.#uploaded(hash, peer) ?? parts.keeper()?.chunk(hash),
+      read: (hash, peer) => this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash),
       onError,
     });
     this.#frames = new PeerChannels({
@@ -103,12 +103,12 @@ export class GroupValues implements ValueCarrier {
   fetcher(signal: AbortSignal): FetchChunks {
     const remote: FetchChunks = (hashes, onChunk) =>
       this.#chunks.fetch(hashes, { peers: this.#sources(), onChunk, signal });
-    return localFirst(this.#pacer, (hash) => this.#parts.keeper()?.chunk(hash), remote, signal);
+    return localFirst(this.#pacer, (hash) => this.#parts.replicator()?.chunk(hash), remote, signal);
   }
 
-  /** Returns the keeper for a validator of this node. */
-  keeperOf(kept: Omit<KeeperParts, 'clock' | 'graceMs' | 'known' | 'supply'>): ValueKeeper {
-    return new ValueKeeper({
+  /** Returns the replicator for a validator of this node. */
+  replicatorFor(kept: Omit<ValueReplicatorParts, 'clock' | 'graceMs' | 'known' | 'supply'>): ValueReplicator {
+    return new ValueReplicator({
       ...kept,
       clock: this.#parts.clock,
       graceMs,
@@ -132,7 +132,7 @@ export class GroupValues implements ValueCarrier {
       const answer = await this.#parts.query(encodePayload({ kind: 'values.known', values }, maxQueryBytes), signal);
       return frameAs(knownAnswer, answer, maxAnswerBytes)?.[0];
     } catch (error) {
-      if (error instanceof QuorateError) return undefined; // There is no quorum now. The keeper asks again.
+      if (error instanceof QuorateError) return undefined; // There is no quorum now. The replicator asks again.
       throw error;
     }
   }
@@ -197,11 +197,11 @@ export class GroupValues implements ValueCarrier {
 
   /** What is ignored here is asked again. */
   async #keep(from: NodeId, value: ValueReference): Promise<void> {
-    const keeper = this.#parts.keeper();
+    const replicator = this.#parts.replicator();
     const keeping = this.#keeping.get(from) ?? new Set();
-    if (keeper === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return;
+    if (replicator === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return;
     this.#keeping.set(from, keeping.add(keyOf(value)));
-    const type = await keeper.keep(value, from);
+    const type = await replicator.keep(value, from);
     keeping.delete(keyOf(value));
     if (keeping.size === 0) this.#keeping.delete(from);
     this.#send(from, { type, value });

@@ -7,7 +7,7 @@ import type { MachineValues } from '../machine/value-counts.ts';
 import type { UploadOptions, ValueCarrier } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
-import { ValueKeeper } from './value-keeper.ts';
+import { ValueReplicator } from './value-replicator.ts';
 
 /** Short, because released values take memory, and no reader is far away. Milliseconds. */
 const graceMs = 1_000;
@@ -24,14 +24,14 @@ export class LocalValues implements ValueCarrier {
   readonly store = new MemoryChunkStore();
   readonly #parts: LocalValuesParts;
   readonly #pacer: Pacer;
-  readonly #keeper: ValueKeeper;
+  readonly #replicator: ValueReplicator;
   readonly #uploads = new Map<UploadOptions, CutValue>();
 
   constructor(parts: LocalValuesParts) {
     const { values, clock, onError } = parts;
     this.#parts = parts;
     this.#pacer = new Pacer(clock);
-    this.#keeper = new ValueKeeper({
+    this.#replicator = new ValueReplicator({
       store: this.store,
       values,
       clock,
@@ -51,7 +51,7 @@ export class LocalValues implements ValueCarrier {
     const { self, clock } = this.#parts;
     this.#uploads.set(options, value);
     try {
-      while ((await this.#keeper.keep(value.reference, self)) !== 'whole') {
+      while ((await this.#replicator.keep(value.reference, self)) !== 'whole') {
         options.onUnknown();
         await pause(clock, 1, options.signal);
       }
@@ -61,11 +61,11 @@ export class LocalValues implements ValueCarrier {
   }
 
   fetcher(signal: AbortSignal): FetchChunks {
-    return localFirst(this.#pacer, (hash) => this.#keeper.chunk(hash), undefined, signal);
+    return localFirst(this.#pacer, (hash) => this.#replicator.chunk(hash), undefined, signal);
   }
 
   stop(): void {
-    this.#keeper.stop();
+    this.#replicator.stop();
   }
 
   #uploaded(hash: Hash): Uint8Array | undefined {

@@ -73,23 +73,23 @@ const mostParts = (bytes: number, level: number): number =>
 export async function assemble(reference: ValueReference, fetch: FetchChunks): Promise<Uint8Array | Flaw> {
   const parts = await dataPartsOf(reference, fetch);
   if (typeof parts === 'string') return parts;
-  const places = new Map<Hash, { readonly at: number; readonly bytes: number }[]>();
+  const ranges = new Map<Hash, { readonly at: number; readonly bytes: number }[]>();
   let at = 0;
   for (const { hash, bytes } of parts) {
-    const known = places.get(hash) ?? [];
+    const known = ranges.get(hash) ?? [];
     known.push({ at, bytes });
-    places.set(hash, known);
+    ranges.set(hash, known);
     at += bytes;
   }
   const value = new Uint8Array(reference.bytes);
   let isMalformed = false;
-  await fetch([...places.keys()], (hash, chunk) => {
-    for (const place of places.get(hash) ?? []) {
-      if (chunk[0] === 0 && chunk.length === 1 + place.bytes) value.set(chunk.subarray(1), place.at);
+  await fetch([...ranges.keys()], (hash, chunk) => {
+    for (const range of ranges.get(hash) ?? []) {
+      if (chunk[0] === 0 && chunk.length === 1 + range.bytes) value.set(chunk.subarray(1), range.at);
       else isMalformed = true;
     }
-    places.delete(hash);
+    ranges.delete(hash);
   });
   if (isMalformed) return 'malformed';
-  return places.size > 0 ? 'incomplete' : value;
+  return ranges.size > 0 ? 'incomplete' : value;
 }

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { RowKeeper } from '../../../../src/protocols/coordination/group/state/row-keeper.ts';
+import { RowReplicator } from '../../../../src/protocols/coordination/group/state/row-replicator.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 import { ManualClock } from '../../../manual-clock.ts';
 
@@ -7,7 +7,7 @@ test('checkpoints in quick succession share the writes that delete their pages',
   const [clock, tree, onFailed] = [new ManualClock(), new RowTree(), vi.fn()];
   const pages = { fetch: vi.fn() };
   const parts = { tree, clock, pages, onFailed, hasPeers: false, isSuspect: false, inherited: [] };
-  const keeper = new RowKeeper({ ...parts, servedAt: () => Number.NEGATIVE_INFINITY });
+  const keeper = new RowReplicator({ ...parts, servedAt: () => Number.NEGATIVE_INFINITY });
   keeper.start();
   const times = new Set<number>();
   const remove = tree.store.delete.bind(tree.store);

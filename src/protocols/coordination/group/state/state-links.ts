@@ -3,13 +3,13 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { ChunkExchange } from '../../../../p2p/chunks/chunk-exchange.ts';
 import { type Group, isValidator } from '../../../pbft/group.ts';
 import { type GroupDefinition, idOf } from '../definition.ts';
-import type { ValidatorSeat } from '../validator-seat.ts';
+import type { ValidatorLifecycle } from '../validator-lifecycle.ts';
 import { Preparation, type PreparationParts } from './preparation.ts';
 import { type Readiness, ReadinessExchange, type ReadinessParts } from './readiness.ts';
 
 /** The functions give what holds now: a node may switch to another group. */
 export interface StateLinksParts extends Omit<ReadinessParts, 'look'>, Omit<PreparationParts, 'exchange' | 'own'> {
-  readonly seat: () => ValidatorSeat;
+  readonly lifecycle: () => ValidatorLifecycle;
   readonly definition: () => GroupDefinition | undefined;
   /** Returns the validators of an epoch, by default the latest. */
   readonly group: (epoch?: number) => Group | undefined;
@@ -25,7 +25,7 @@ export class StateLinks {
   constructor(parts: StateLinksParts) {
     this.#parts = parts;
     const source = `rows${parts.protocolSuffix}`;
-    this.pages = new ChunkExchange({ ...parts, source, read: (hash) => parts.seat().stores.page(hash) });
+    this.pages = new ChunkExchange({ ...parts, source, read: (hash) => parts.lifecycle().stores.page(hash) });
     this.#readiness = new ReadinessExchange({ ...parts, look: (...asked) => this.#look(...asked) });
     this.preparation = new Preparation({ ...parts, exchange: this.#readiness, own: () => this.#own() });
   }
@@ -36,7 +36,7 @@ export class StateLinks {
   }
 
   #own(): ReturnType<PreparationParts['own']> {
-    const [{ validator }, definition, group] = [this.#parts.seat(), this.#parts.definition(), this.#parts.group()];
+    const [{ validator }, definition, group] = [this.#parts.lifecycle(), this.#parts.definition(), this.#parts.group()];
     if (validator === undefined || definition === undefined || group === undefined) return undefined;
     return validator.group.epoch >= group.epoch ? { validator, group: idOf(definition) } : undefined;
   }
@@ -46,8 +46,8 @@ export class StateLinks {
     const [definition, group] = [this.#parts.definition(), this.#parts.group()];
     const mayAsk = group && [group, this.#parts.group(group.epoch - 1)].some((one) => one && isValidator(one, from));
     if (definition === undefined || groupId !== idOf(definition) || !mayAsk) return { isReady: false, bytes: 0 };
-    const seat = this.#parts.seat();
-    const executed = (seat.validator ?? seat.learner)?.replica.status().executed;
-    return { ...seat.readiness(definition, seq), executed };
+    const lifecycle = this.#parts.lifecycle();
+    const executed = (lifecycle.validator ?? lifecycle.learner)?.replica.status().executed;
+    return { ...lifecycle.readiness(definition, seq), executed };
   }
 }

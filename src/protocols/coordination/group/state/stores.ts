@@ -1,4 +1,4 @@
-/** The stores of one seat. A candidate fills them, and its validator goes on with them. */
+/** The stores of this process's validator. A candidate fills them, and its validator goes on with them. */
 import { QuorateError } from '../../../../base/errors.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../../storage/chunk-store.ts';
@@ -21,7 +21,7 @@ export interface StoreFiles {
 const lost = 'state-lost';
 
 /** Calls must not overlap. */
-export class SeatStores {
+export class ValidatorStores {
   /** When a peer last asked for a page, on the monotonic clock. */
   servedAt = Number.NEGATIVE_INFINITY;
   /** When damage was last found in a store, on the wall clock. */

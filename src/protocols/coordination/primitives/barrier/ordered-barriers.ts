@@ -107,7 +107,7 @@ export class OrderedBarriers implements Barriers {
         counters: this.counters,
         stopping: this.#stopping.signal,
       });
-      return passageOf(barrier, await waiter.run(this.#tools.client.patience(options.timeoutMs), options.signal));
+      return passageOf(barrier, await waiter.run(this.#tools.client.timeoutOf(options.timeoutMs), options.signal));
     } finally {
       this.#waiting.delete(key);
     }

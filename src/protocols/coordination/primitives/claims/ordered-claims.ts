@@ -25,7 +25,7 @@ export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Cla
 
   const acquire = async (terms: ClaimTerms, options: Waiting): Promise<HeldGrant> => {
     const { wait = true } = options;
-    const timeoutMs = client.patience(options.timeoutMs);
+    const timeoutMs = client.timeoutOf(options.timeoutMs);
     const value = encodedWithin(maxClaimBytes, 'The paths and options of a claim', terms);
     const title = titleOf(terms.paths);
     const wanted = { name: claimsName, title, sort: 'claim', permits: 1, count: 1 } as const;

@@ -90,7 +90,7 @@ export class OrderedGrants implements Grants {
 
   #take(what: Pick<Wanted, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
     const { wait = true } = options;
-    const timeoutMs = this.#tools.client.patience(options.timeoutMs);
+    const timeoutMs = this.#tools.client.timeoutOf(options.timeoutMs);
     return this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
   }
 

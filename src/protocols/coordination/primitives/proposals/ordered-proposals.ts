@@ -63,7 +63,7 @@ export class OrderedProposals implements Proposals {
     refuseUnknown('propose', options, proposeNames);
     const { signal } = options;
     signal?.throwIfAborted();
-    const deadlineMs = this.#tools.client.patience(options.deadlineMs);
+    const deadlineMs = this.#tools.client.timeoutOf(options.deadlineMs);
     const id = options.id ?? newId(this.#tools);
     const { participants: named, rule, zones } = checked(proposalSchema, { ...options, id, deadlineMs });
     const participants = this.#locate(named as readonly (AgentId | ParticipantSpec)[]);
@@ -126,7 +126,7 @@ export class OrderedProposals implements Proposals {
     const options: Current<typeof given, 'decision'> = current('decision', given);
     const { wait = true, signal } = options;
     checkCall('decision', decisionArguments, options, { id });
-    const timeoutMs = this.#tools.client.patience(options.timeoutMs);
+    const timeoutMs = this.#tools.client.timeoutOf(options.timeoutMs);
     if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
     const decision = await this.#readDecision<Chosen>(id, signal);
     if (decision === undefined) throw stillOpen(id);

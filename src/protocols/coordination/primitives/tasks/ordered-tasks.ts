@@ -221,7 +221,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
     checkCall('tasks.take', takeArguments, options);
     const { wait = true, timeoutMs, signal, ...rest } = options;
-    return this.#taker.take(rest, firstOf(this.#draining, signal), this.#tools.client.patience(timeoutMs), wait);
+    return this.#taker.take(rest, firstOf(this.#draining, signal), this.#tools.client.timeoutOf(timeoutMs), wait);
   }
 
   async get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined> {

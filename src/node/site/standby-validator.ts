@@ -1,6 +1,6 @@
 /**
  * Keeps a mesh's validator running on this machine. When the process that ran it exits, the first process to lock its
- * data directory (the seat) runs it as a second node.
+ * data directory runs it as a second node.
  */
 
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
@@ -8,41 +8,41 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { isFree, type Site } from './site.ts';
 
-/** The interval between checks of the seat while its owner appears to be alive. */
+/** The interval between checks of the validator's directory while its owner appears to be alive. */
 const restMs = 5_000;
-/** The interval between checks for a starting node that wants the seat back. */
+/** The interval between checks for a starting node that wants the validator's directory back. */
 const wantedLookMs = 200;
 /** The delay after the validator has failed, for example on a full disk. Another process may run it meanwhile. */
 const failedRestMs = 60_000;
 /** The interval between checks after a member has left. It announces leaving before it releases the lock. */
 const eagerMs = 50;
 const eagerTurns = 100;
-/** How many checks in a row must find the seat locked before a failure is cleared. */
+/** How many checks in a row must find the validator's directory locked before a failure is cleared. */
 const sureTurns = 10;
 
 /** A second node that runs in this process. */
-export interface KeptNode {
+export interface SecondNode {
   /** Resolves with the reason when the node has stopped or its validator has failed. */
   readonly ended: Promise<QuorateError | undefined>;
   /** Hands the validator role over to other nodes. */
-  giveUpSeat(): Promise<void>;
+  stepDown(): Promise<void>;
   stop(): Promise<void>;
 }
 
-export interface SeatKeeperParts {
-  readonly seat: string;
+export interface StandbyParts {
+  readonly validatorDir: string;
   readonly clock: Clock;
   readonly membership: Pick<Membership, 'on'>;
   /** Rejects when this process cannot run the validator at present. */
   readonly check: () => Promise<void>;
-  /** Starts the node whose data directory is the seat. Rejects with `DATA_DIR_LOCKED` if another process was first. */
-  readonly start: (signal: AbortSignal) => Promise<KeptNode>;
+  /** Starts the node whose data directory is the validator's directory. Rejects with `DATA_DIR_LOCKED` if another process was first. */
+  readonly start: (signal: AbortSignal) => Promise<SecondNode>;
   readonly site: Pick<Site, 'isLast' | 'isWanted' | 'keep'>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
-export class SeatKeeper {
-  readonly #parts: SeatKeeperParts;
+export class StandbyValidator {
+  readonly #parts: StandbyParts;
   readonly #stop = new AbortController();
   readonly #unsubscribe: () => void;
   readonly #done: Promise<void>;
@@ -50,7 +50,7 @@ export class SeatKeeper {
   #eager = 0;
   #failure: string | undefined;
 
-  constructor(parts: SeatKeeperParts) {
+  constructor(parts: StandbyParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.membership.on('change', ({ member }) => {
       if (member.state === 'alive' || member.state === 'suspect') return;
@@ -60,14 +60,14 @@ export class SeatKeeper {
     this.#done = this.#run();
   }
 
-  /** Stops the kept node, if any, and releases the seat. */
+  /** Stops the kept node, if any, and releases the validator's directory. */
   async stop(): Promise<void> {
     this.#unsubscribe();
     this.#stop.abort();
     await this.#done;
   }
 
-  /** Why this machine's validator is not running although the seat is free. Undefined if it is running. */
+  /** Why this machine's validator is not running although the validator's directory is free. Undefined if it is running. */
   get failure(): string | undefined {
     return this.#failure;
   }
@@ -99,11 +99,11 @@ export class SeatKeeper {
     }
   }
 
-  /** Reports whether another process has the seat, or wants it. Others also lock it briefly, to test if it is free. */
+  /** Reports whether another process has the validator's directory, or wants it. Others also lock it briefly, to test if it is free. */
   async #isTaken(): Promise<boolean> {
-    const { seat, site, clock } = this.#parts;
+    const { validatorDir, site, clock } = this.#parts;
     for (let turn = 1; !(await site.isWanted()); turn++) {
-      if (await isFree(seat)) return false;
+      if (await isFree(validatorDir)) return false;
       if (this.#failure === undefined || turn === sureTurns) break;
       await pause(clock, eagerMs, this.#stop.signal);
     }
@@ -120,15 +120,15 @@ export class SeatKeeper {
     }
   }
 
-  /** Runs the node until this process stops, another node wants the seat, or the node ends. Returns any failure. */
-  async #runNode(node: KeptNode): Promise<QuorateError | undefined> {
+  /** Runs the node until this process stops, another node wants the validator's directory, or the node ends. Returns any failure. */
+  async #runNode(node: SecondNode): Promise<QuorateError | undefined> {
     const over = new AbortController();
     try {
       const failure = await Promise.race([
         node.ended,
         this.#untilWanted(AbortSignal.any([this.#stop.signal, over.signal])),
       ]);
-      if (this.#stop.signal.aborted && (await this.#parts.site.isLast())) await node.giveUpSeat();
+      if (this.#stop.signal.aborted && (await this.#parts.site.isLast())) await node.stepDown();
       return failure;
     } finally {
       over.abort();

@@ -16,7 +16,7 @@ import { type Candidate, faultyOf, fewest, Promotion, validatorsWithout } from '
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
 
-export interface SeatsParts {
+export interface ReconfigurationParts {
   readonly ordering: GroupOrdering;
   readonly membership: Membership;
   readonly offers: Offers;
@@ -30,7 +30,7 @@ export interface SeatsParts {
   readonly onError: (error: unknown, where: string) => void;
 }
 
-export function promote(parts: SeatsParts): Promotion | undefined {
+export function promote(parts: ReconfigurationParts): Promotion | undefined {
   const { ordering, membership, clock, upTo, onError } = parts;
   if (upTo === 0) return undefined;
   return new Promotion({
@@ -53,7 +53,13 @@ export function promote(parts: SeatsParts): Promotion | undefined {
 }
 
 /** Returns why the candidates are not promoted, if this node is the only validator. */
-function awaitedHere({ ordering, membership, offers, upTo, listedHosts = 0 }: SeatsParts): AwaitedCandidate[] {
+function awaitedHere({
+  ordering,
+  membership,
+  offers,
+  upTo,
+  listedHosts = 0,
+}: ReconfigurationParts): AwaitedCandidate[] {
   const { definition, group, self, preparation } = ordering;
   if (definition === undefined || upTo < fewest || group?.validators.length !== 1 || !isValidator(group, self))
     return [];
@@ -68,7 +74,10 @@ function awaitedHere({ ordering, membership, offers, upTo, listedHosts = 0 }: Se
 }
 
 /** Returns what the only validator says about its candidates. Empty if there are several validators. */
-export function awaitedCandidates({ ordering: { group }, offers }: SeatsParts): Pick<OrderingStatus, 'awaited'> {
+export function awaitedCandidates({
+  ordering: { group },
+  offers,
+}: ReconfigurationParts): Pick<OrderingStatus, 'awaited'> {
   const [only, second] = group?.validators ?? [];
   const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
   return awaited.length === 0 ? {} : { awaited };
@@ -89,7 +98,7 @@ async function voteIfReady(
 }
 
 /** Reports whether this candidate is a validator without the state, or a listed host that will replace a missing one. */
-export function awaitsSeat({ ordering: { self, group, present }, upTo, isListed }: SeatsParts): boolean {
+export function awaitsPromotion({ ordering: { self, group, present }, upTo, isListed }: ReconfigurationParts): boolean {
   if (group === undefined || !isListed || present.length < quorumOf(group)) return false;
   const { validators } = group;
   if (validators.includes(self)) return !present.includes(self);
@@ -97,7 +106,7 @@ export function awaitsSeat({ ordering: { self, group, present }, upTo, isListed 
 }
 
 /** Returns the live members that offer to be validators of the group that this node follows. */
-function candidatesAmong({ ordering, membership, offers, isListed: isListedHere }: SeatsParts): Candidate[] {
+function candidatesAmong({ ordering, membership, offers, isListed: isListedHere }: ReconfigurationParts): Candidate[] {
   const { definition, group } = ordering;
   if (definition === undefined) return [];
   return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
@@ -108,7 +117,7 @@ function candidatesAmong({ ordering, membership, offers, isListed: isListedHere 
   });
 }
 
-/** Machines that stop together learn of each other within this many milliseconds, and then keep their seats. */
+/** Machines that stop together learn of each other within this many milliseconds, and then stay validators. */
 const leaveTogetherMs = 1_000;
 /** How long a stopping node waits for others to take over, in milliseconds. */
 const handOverMs = 15_000;
@@ -119,7 +128,7 @@ const lookMs = 50;
  * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
  * Returns as soon as nobody is left to wait for. Once the quorum has exited, commands fail with `STOPPED`. Never rejects.
  */
-export async function giveUpSeat(parts: SeatsParts): Promise<void> {
+export async function stepDown(parts: ReconfigurationParts): Promise<void> {
   const { ordering, membership, offers, upTo, onError } = parts;
   const { definition } = ordering;
   if (upTo < 2 || definition === undefined) return;
@@ -128,7 +137,7 @@ export async function giveUpSeat(parts: SeatsParts): Promise<void> {
     offers.leave(definition);
     await handOver({ ...parts, groupId: idOf(definition) }, over.signal);
   } catch (error) {
-    onError(error, 'giving up the seat of a validator');
+    onError(error, 'stepping down as a validator');
   } finally {
     over.abort();
   }
@@ -146,7 +155,7 @@ function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
   return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
 }
 
-interface Departure extends SeatsParts {
+interface Departure extends ReconfigurationParts {
   /** Hexadecimal. */
   readonly groupId: string;
 }

@@ -3,7 +3,7 @@
  * not repair a broken disk. The exceptions are a full disk and a lack of file descriptors: the validator then restarts
  * from its log, as after a crash. It also does so if a store is damaged, and then copies what it lacks from its peers.
  *
- * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
+ * It announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
 
 import { codeOf } from '../../../base/catching.ts';
@@ -18,17 +18,17 @@ import { decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
 import { decodeOutcome } from '../../pbft/outcome.ts';
 import { type CoordinationMachine, RulesNotLoadedError } from '../machine/machine.ts';
+import type { GroupAnnouncements } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { EventServer } from './event-server.ts';
-import type { Rivals } from './rivals.ts';
 import { Learner } from './state/learner.ts';
 import type { Readiness } from './state/readiness.ts';
-import { damageIn, SeatStores, type StoreFiles } from './state/stores.ts';
-import type { Holdings } from './switching.ts';
+import { damageIn, type StoreFiles, ValidatorStores } from './state/stores.ts';
+import type { LogState } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import { Validator, type ValidatorParts } from './validator.ts';
 
-export type SeatEvent =
+export type ValidatorEvent =
   /** The replica of this process has started. */
   | { readonly kind: 'validating' }
   | { readonly kind: 'replica'; readonly event: ReplicaEvent }
@@ -38,7 +38,7 @@ export type SeatEvent =
   | { readonly kind: 'damaged' }
   | { readonly kind: 'failed'; readonly error: QuorateError };
 
-export interface SeatParts {
+export interface LifecycleParts {
   readonly tools: GroupTools;
   readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
   /** Replaces `makeMachine` for a replica without a checkpoint, and for one whose machine has thrown `met`. */
@@ -55,12 +55,12 @@ export interface SeatParts {
   readonly trustChanges: boolean;
   /** True if the group keeps its precedence while it has decided nothing, because members may be malicious. */
   readonly isGuarded?: boolean;
-  readonly rivals: Pick<Rivals, 'claim' | 'withdraw'>;
+  readonly announcements: Pick<GroupAnnouncements, 'claim' | 'withdraw'>;
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly reconfigure: (validators: readonly NodeId[], f: number) => Promise<unknown>;
   /** Called with this replica's succession to the current validators. */
   readonly onSuccession: (succession: Uint8Array) => void;
-  readonly onEvent: (event: SeatEvent) => void;
+  readonly onEvent: (event: ValidatorEvent) => void;
 }
 
 /** The system's error codes for a full disk. */
@@ -74,9 +74,9 @@ const contestMs = 5_000;
 /** Damaged chunks that are found within this many milliseconds of each other are one event. */
 const sameDamageMs = 60_000;
 
-export class ValidatorSeat {
-  readonly stores: SeatStores;
-  readonly #parts: SeatParts;
+export class ValidatorLifecycle {
+  readonly stores: ValidatorStores;
+  readonly #parts: LifecycleParts;
   #validator: Validator | undefined;
   /** Those of the latest validator. Channels outlast its restart, so no peer would subscribe again. */
   #subscriptions: EventServer | undefined;
@@ -98,9 +98,9 @@ export class ValidatorSeat {
   /** The change that this node seconded last. That vote may still be in flight, and then replaces its current one. */
   #seconded: string | undefined;
 
-  constructor(parts: SeatParts) {
+  constructor(parts: LifecycleParts) {
     this.#parts = parts;
-    this.stores = new SeatStores(parts.stores, parts.tools.clock);
+    this.stores = new ValidatorStores(parts.stores, parts.tools.clock);
   }
 
   get validator(): Validator | undefined {
@@ -117,7 +117,7 @@ export class ValidatorSeat {
   }
 
   /** Undefined if this node has no log of the group. */
-  get holdings(): Holdings | undefined {
+  get logState(): LogState | undefined {
     const state = this.#validator?.replica.state;
     if (state === undefined) return this.#starting && { last: Number.POSITIVE_INFINITY, isBlank: false };
     const last = Math.max(state.log.highest, state.replicated.executed);
@@ -125,7 +125,7 @@ export class ValidatorSeat {
   }
 
   /** Starts the validator, unless it was started before. Resolves when it is running or has failed. */
-  take(definition: GroupDefinition): Promise<void> {
+  start(definition: GroupDefinition): Promise<void> {
     if (!this.#isStopped) this.#starting ??= this.#start(definition);
     return this.#starting ?? Promise.resolve();
   }
@@ -279,7 +279,7 @@ export class ValidatorSeat {
     this.#validator?.stop();
     this.#validator = undefined;
     if (this.#isStopped) return;
-    this.#parts.rivals.withdraw();
+    this.#parts.announcements.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
     if (!hasCode(error, shortages) && this.#repairable(error) === undefined) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
@@ -297,7 +297,7 @@ export class ValidatorSeat {
   }
 
   async #claim(definition: GroupDefinition): Promise<void> {
-    const { rivals, tools, validatorSince } = this.#parts;
+    const { announcements, tools, validatorSince } = this.#parts;
     const since = await validatorSince(definition).catch((error: unknown) => {
       tools.onError(error, 'reading when this node became a validator');
       return Math.floor(tools.clock.wallNow());
@@ -306,8 +306,9 @@ export class ValidatorSeat {
     if (this.#isStopped || group === undefined) return;
     const { validators, f } = group;
     const isBlank = this.#parts.isGuarded !== true && this.#blank?.isBlank() === true;
-    if (isValidator(group, tools.identity.id)) rivals.claim({ group: idOf(definition), validators, f, since, isBlank });
-    else rivals.withdraw();
+    if (isValidator(group, tools.identity.id))
+      announcements.claim({ group: idOf(definition), validators, f, since, isBlank });
+    else announcements.withdraw();
   }
 
   #onExecuted({ results }: Extract<ReplicaEvent, { kind: 'executed' }>): void {

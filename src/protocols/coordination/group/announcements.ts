@@ -27,7 +27,7 @@ export interface PresentGroup {
 }
 
 /** Describes a group in the mesh other than the one that this node follows. */
-export interface Rivalry {
+export interface SplitBrain {
   /** Hexadecimal id of the group that this node follows. */
   readonly own: string;
   readonly other: PresentGroup;
@@ -78,7 +78,7 @@ function inOrder(a: PresentGroup, b: PresentGroup): number {
 /** The shared entries in which validators and candidates announce themselves. */
 export type GroupEntries = Pick<SharedEntries, 'set' | 'delete' | 'dropHistory' | 'of' | 'onKey'>;
 
-export interface RivalsParts {
+export interface AnnouncementsParts {
   readonly entries: GroupEntries;
   readonly clock: Clock;
   /** Hexadecimal id of the group that this node follows, if any. */
@@ -87,20 +87,20 @@ export interface RivalsParts {
   /** Called with the nodes that announce themselves as validators. */
   readonly onEntries: (authors: Iterable<NodeId>) => void;
   /** Called when a rival group appears or disappears, or when precedence changes. */
-  readonly onChange: (rivalry: Rivalry | undefined) => void;
+  readonly onChange: (splitBrain: SplitBrain | undefined) => void;
 }
 
-export class Rivals {
-  readonly #parts: RivalsParts;
+export class GroupAnnouncements {
+  readonly #parts: AnnouncementsParts;
   readonly #unsubscribe: () => void;
-  #rivalry: Rivalry | undefined;
+  #splitBrain: SplitBrain | undefined;
   #holding: Timer | undefined;
   /** This node's claim, as text. */
   #claimed: string | undefined;
   /** The group that each live validator announces. Undefined until it is needed after a change. */
   #announced: ReadonlyMap<NodeId, string> | undefined;
 
-  constructor(parts: RivalsParts) {
+  constructor(parts: AnnouncementsParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.entries.onKey(entriesKey, () => {
       this.#announced = undefined;
@@ -109,8 +109,8 @@ export class Rivals {
     });
   }
 
-  get rivalry(): Rivalry | undefined {
-    return this.#rivalry;
+  get splitBrain(): SplitBrain | undefined {
+    return this.#splitBrain;
   }
 
   /** The groups that a quorum announces, in order of precedence. */
@@ -146,7 +146,7 @@ export class Rivals {
     if (own === undefined) return;
     const { present } = this;
     const other = present.find(({ group }) => group !== own);
-    const isHeld = other === undefined && this.#rivalry?.givesWay === true && this.#rivalry.own === own;
+    const isHeld = other === undefined && this.#splitBrain?.givesWay === true && this.#splitBrain.own === own;
     if (isHeld) {
       this.#holding ??= clock.after(holdMs, () => this.release());
       return;
@@ -174,9 +174,9 @@ export class Rivals {
     this.#claimed = claim;
   }
 
-  #change(rivalry: Rivalry | undefined): void {
-    const before = this.#rivalry;
-    this.#rivalry = rivalry;
-    if (before?.givesWay !== rivalry?.givesWay) this.#parts.onChange(rivalry);
+  #change(splitBrain: SplitBrain | undefined): void {
+    const before = this.#splitBrain;
+    this.#splitBrain = splitBrain;
+    if (before?.givesWay !== splitBrain?.givesWay) this.#parts.onChange(splitBrain);
   }
 }

@@ -38,7 +38,7 @@ export interface Supply {
   isExhausted(): boolean;
 }
 
-export interface KeeperParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | 'known'> {
+export interface ValueReplicatorParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | 'known'> {
   readonly store: ChunkStore;
   readonly values: MachineValues;
   /** Asks `first`, if given, and then the validators. */
@@ -47,7 +47,7 @@ export interface KeeperParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | '
   readonly isStateWhole: () => boolean;
   /** Called for each chunk that is found damaged. */
   readonly onDamage: () => void;
-  /** Called once, if the disk fails. The keeper has then stopped. */
+  /** Called once, if the disk fails. The replicator has then stopped. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -55,8 +55,8 @@ export type Kept = 'whole' | 'unknown' | Flaw;
 /** `lost`: no validator has it, or it is no value. */
 type Fetched = 'done' | 'lost' | 'failed';
 
-export class ValueKeeper {
-  readonly #parts: KeeperParts;
+export class ValueReplicator {
+  readonly #parts: ValueReplicatorParts;
   readonly #store: ValueStore;
   readonly #released: ReleasedValues;
   readonly #pacer: Pacer;
@@ -81,7 +81,7 @@ export class ValueKeeper {
   /** Those who wait for a sweep that begins after now, and leaves nothing that could be fetched. */
   #waiting: (() => void)[] = [];
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: ValueReplicatorParts) {
     const { clock, values } = parts;
     const { signal } = this.#stopping;
     this.#parts = parts;

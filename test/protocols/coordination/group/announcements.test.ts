@@ -5,7 +5,11 @@ import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { realClock } from '../../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { type PresentGroup, presentGroups, Rivals } from '../../../../src/protocols/coordination/group/rivals.ts';
+import {
+  GroupAnnouncements,
+  type PresentGroup,
+  presentGroups,
+} from '../../../../src/protocols/coordination/group/announcements.ts';
 import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { FeedEntries } from '../../../../src/protocols/sharing/feed-entries.ts';
 import { exchange, storeOf } from '../../../crdt/feeds/feed-harness.ts';
@@ -72,19 +76,19 @@ describe('a node that catches up with the feed of a rival', () => {
     const membership = new ScriptedMembership(feeds.self);
     const entries = new FeedEntries({ store: 'entries', feeds, membership, clock: realClock, onError: rethrow });
     const told: (boolean | undefined)[] = [];
-    const rivals = new Rivals({
+    const announcements = new GroupAnnouncements({
       entries,
       clock: realClock,
       own: () => group.repeat(32),
       pinned: false,
       onEntries: () => undefined,
-      onChange: (rivalry) => told.push(rivalry?.givesWay),
+      onChange: (splitBrain) => told.push(splitBrain?.givesWay),
     });
     const claim = (isBlank: boolean): void => {
-      rivals.claim({ group: group.repeat(32), validators: [feeds.self], f: 0, since, isBlank });
+      announcements.claim({ group: group.repeat(32), validators: [feeds.self], f: 0, since, isBlank });
       feeds.flush();
     };
-    return { feeds, membership, rivals, told, claim };
+    return { feeds, membership, announcements, told, claim };
   }
 
   test.each([
@@ -94,12 +98,12 @@ describe('a node that catches up with the feed of a rival', () => {
     const [older, younger] = [validator('older', '01', 1), validator('younger', '02', 2)];
     younger.claim(false);
     older.claim(!isGivenUp);
-    if (isGivenUp) older.rivals.withdraw();
+    if (isGivenUp) older.announcements.withdraw();
     else older.claim(false);
     older.feeds.flush();
     younger.membership.become(older.feeds.self, 'alive');
     exchange(older.feeds, younger.feeds);
-    younger.rivals.stop();
+    younger.announcements.stop();
     expect(younger.told).toEqual(told);
   });
 });
@@ -123,7 +127,7 @@ describe('two laptops that each founded a group, and meet', () => {
     expect(await world.settled(read(younger))).toEqual({ ok: true, value: 0 });
     expect(await world.settled(add(older))).toEqual({ ok: true, value: 2 });
     const told = (node: GroupNode) =>
-      node.events.flatMap((event) => (event.kind === 'rivalry' ? [event.rivalry?.givesWay] : []));
+      node.events.flatMap((event) => (event.kind === 'splitBrain' ? [event.splitBrain?.givesWay] : []));
     expect([told(older), told(younger)]).toEqual([[false], [true]]);
     // A node that joins now follows the one that stands.
     const late = await group.join(3);
@@ -143,7 +147,7 @@ describe('two laptops that each founded a group, and meet', () => {
     expect(definition).toBeDefined();
     const again = await group.restart(other, { ...alone, pinned });
     expect(await world.settled(add(again))).toEqual({ ok: true, value: 1 });
-    expect(again.ordering.rivalry?.givesWay).toBe(false);
+    expect(again.ordering.splitBrain?.givesWay).toBe(false);
   });
 
   test('the one that gave way goes on when the other has been gone for a minute', async () => {
@@ -151,10 +155,10 @@ describe('two laptops that each founded a group, and meet', () => {
     const { world } = group;
     const [older] = (await group.found()) as [GroupNode];
     const younger = await group.start(second, { options: alone });
-    expect(younger.ordering.rivalry?.givesWay).toBe(true);
+    expect(younger.ordering.splitBrain?.givesWay).toBe(true);
     group.silence(older);
     await world.run(30_000);
-    expect(younger.ordering.rivalry?.givesWay).toBe(true);
+    expect(younger.ordering.splitBrain?.givesWay).toBe(true);
     await world.run(31_000);
     expect(await world.settled(add(younger))).toEqual({ ok: true, value: 1 });
   });
@@ -164,7 +168,7 @@ describe('two laptops that each founded a group, and meet', () => {
     const { world } = group;
     const [older] = (await group.found()) as [GroupNode];
     const younger = await group.start(second, { options: alone });
-    expect(younger.ordering.rivalry?.givesWay).toBe(true);
+    expect(younger.ordering.splitBrain?.givesWay).toBe(true);
     // Time enough to learn about the other group.
     await world.run(5_000);
     world.crash(older.network);

@@ -14,7 +14,7 @@ import type { CheckpointStore } from '../../../pbft/driver/checkpoint-store.ts';
 import type { Referenced } from '../../../pbft/effects.ts';
 import { beyondRepair } from './stores.ts';
 
-export interface RowKeeperParts {
+export interface RowReplicatorParts {
   readonly tree: RowTree;
   readonly clock: Clock;
   readonly pages: Pick<ChunkExchange, 'fetch'>;
@@ -53,8 +53,8 @@ interface Held {
   replacedAt?: number;
 }
 
-export class RowKeeper implements CheckpointStore {
-  readonly #parts: RowKeeperParts;
+export class RowReplicator implements CheckpointStore {
+  readonly #parts: RowReplicatorParts;
   readonly #collector: PageCollector;
   readonly #collecting: Alarm;
   readonly #scrubbing: Alarm;
@@ -66,7 +66,7 @@ export class RowKeeper implements CheckpointStore {
   #isSuspect: boolean;
   #isRunning = false;
 
-  constructor(parts: RowKeeperParts) {
+  constructor(parts: RowReplicatorParts) {
     this.#parts = parts;
     const { tree, clock } = parts;
     this.#held = parts.inherited.map((root) => ({ seq: 0, root }));

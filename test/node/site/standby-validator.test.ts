@@ -3,19 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { type KeptNode, SeatKeeper, type SeatKeeperParts } from '../../../src/node/site/seat-keeper.ts';
+import { type SecondNode, type StandbyParts, StandbyValidator } from '../../../src/node/site/standby-validator.ts';
 import { lockDataDir } from '../../../src/storage/data-dir.ts';
 import { ManualClock } from '../../manual-clock.ts';
 
-let seat: string;
+let validatorDir: string;
 beforeEach(async () => {
-  seat = await mkdtemp(join(tmpdir(), 'quorate-seat-'));
+  validatorDir = await mkdtemp(join(tmpdir(), 'quorate-validatorDir-'));
 });
-afterEach(() => rm(seat, { recursive: true, force: true }));
+afterEach(() => rm(validatorDir, { recursive: true, force: true }));
 
-function keeper(
-  parts: Pick<SeatKeeperParts, 'start'> &
-    Partial<Pick<SeatKeeperParts, 'check'>> & { site?: Partial<SeatKeeperParts['site']> },
+function standby(
+  parts: Pick<StandbyParts, 'start'> & Partial<Pick<StandbyParts, 'check'>> & { site?: Partial<StandbyParts['site']> },
 ) {
   const clock = new ManualClock();
   const errors: string[] = [];
@@ -28,7 +27,11 @@ function keeper(
   const membership = { on: () => () => undefined };
   const onError = (error: unknown): void => void errors.push(String(error));
   const { start, check = async () => undefined } = parts;
-  return { clock, errors, made: new SeatKeeper({ seat, clock, membership, onError, check, start, site }) };
+  return {
+    clock,
+    errors,
+    made: new StandbyValidator({ validatorDir, clock, membership, onError, check, start, site }),
+  };
 }
 
 const until = async (condition: () => boolean): Promise<void> => {
@@ -37,11 +40,11 @@ const until = async (condition: () => boolean): Promise<void> => {
 
 it('starts a failing node again only after a rest', async () => {
   let starts = 0;
-  const start = async (): Promise<KeptNode> => {
+  const start = async (): Promise<SecondNode> => {
     starts += 1;
     throw new QuorateError('VALIDATOR_FAILED', 'the disk is full');
   };
-  const { clock, made } = keeper({ start });
+  const { clock, made } = standby({ start });
   await until(() => starts === 1 && clock.pending > 0);
   expect(made.failure).toBe('the disk is full');
   clock.turn(30_000);
@@ -59,8 +62,8 @@ it('starts nothing while this process cannot run the validator, and reports it o
     checks += 1;
     throw new QuorateError('STATE_MACHINE_MISSING', "it needs 'sum'");
   };
-  const start = async (): Promise<KeptNode> => expect.unreachable();
-  const { clock, errors, made } = keeper({ start, check, site: { isWanted: async () => isWanted } });
+  const start = async (): Promise<SecondNode> => expect.unreachable();
+  const { clock, errors, made } = standby({ start, check, site: { isWanted: async () => isWanted } });
   for (let round = 1; round <= 3; round++) {
     await until(() => checks === round && clock.pending > 0);
     clock.turn(5_000);
@@ -75,23 +78,23 @@ it('starts nothing while this process cannot run the validator, and reports it o
   await made.stop();
 });
 
-it('keeps its failure while another process only tests the seat, and drops it when the seat stays taken', async () => {
+it('keeps its failure while another process only tests the directory, and drops it when the directory stays taken', async () => {
   const check = async (): Promise<void> => {
     throw new QuorateError('STATE_MACHINE_MISSING', "it needs 'sum'");
   };
-  const { clock, errors, made } = keeper({ start: async () => expect.unreachable(), check });
+  const { clock, errors, made } = standby({ start: async () => expect.unreachable(), check });
   const look = async (): Promise<void> => {
     clock.turn(5_000);
     await until(() => clock.pending > 0);
   };
   await until(() => clock.pending > 0);
-  const brief = await lockDataDir(seat);
+  const brief = await lockDataDir(validatorDir);
   await look();
   expect(made.failure).toBe("it needs 'sum'");
   await brief.release();
   await look();
   expect(errors).toHaveLength(1);
-  const lasting = await lockDataDir(seat);
+  const lasting = await lockDataDir(validatorDir);
   while (made.failure !== undefined) await look();
   await made.stop();
   await lasting.release();
@@ -99,20 +102,20 @@ it('keeps its failure while another process only tests the seat, and drops it wh
 
 it('stops its node also when it cannot find out whether others are there', async () => {
   const calls: string[] = [];
-  const node: KeptNode = {
+  const node: SecondNode = {
     ended: new Promise(() => undefined),
-    giveUpSeat: async () => void calls.push('gives up'),
+    stepDown: async () => void calls.push('gives up'),
     stop: async () => void calls.push('stops'),
   };
   const isLast = async (): Promise<boolean> => {
     throw new Error('too many open files');
   };
   let isRunning = false;
-  const start = async (): Promise<KeptNode> => {
+  const start = async (): Promise<SecondNode> => {
     isRunning = true;
     return node;
   };
-  const { made } = keeper({ start, site: { isLast } });
+  const { made } = standby({ start, site: { isLast } });
   await until(() => isRunning);
   await made.stop();
   expect(calls).toEqual(['stops']);

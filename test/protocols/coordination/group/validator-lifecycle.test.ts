@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { defineGroup } from '../../../../src/protocols/coordination/group/definition.ts';
 import type { GroupTools } from '../../../../src/protocols/coordination/group/traffic.ts';
-import { ValidatorSeat } from '../../../../src/protocols/coordination/group/validator-seat.ts';
+import { ValidatorLifecycle } from '../../../../src/protocols/coordination/group/validator-lifecycle.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { createMemoryLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryStores } from '../../../../src/testing/memory-stores.ts';
@@ -18,10 +18,10 @@ test('a validator that cannot read when it began reports that, and still announc
     sign: identity.sign,
     clock: new ManualClock(),
     traffic: {},
-    keepValues: () => ({ onReplaced: () => undefined, stop: () => undefined }),
+    replicateValues: () => ({ onReplaced: () => undefined, stop: () => undefined }),
     onError: errors.push.bind(errors),
   };
-  const seat = new ValidatorSeat({
+  const lifecycle = new ValidatorLifecycle({
     tools: tools as unknown as GroupTools,
     makeMachine: (tree) => new CoordinationMachine([], undefined, { tree }),
     openLog: async () => createMemoryLog(),
@@ -29,14 +29,14 @@ test('a validator that cannot read when it began reports that, and still announc
     pages: { fetch: async (hashes) => [...hashes] },
     validatorSince: () => Promise.reject(failure),
     trustChanges: false,
-    rivals: { claim: claimed.resolve, withdraw: () => undefined },
+    announcements: { claim: claimed.resolve, withdraw: () => undefined },
     submit: async () => undefined,
     reconfigure: async () => undefined,
     onSuccession: () => undefined,
     onEvent: () => undefined,
   });
-  await seat.take(defineGroup('test', [identity.id], 0));
+  await lifecycle.start(defineGroup('test', [identity.id], 0));
   expect(await claimed.promise).toMatchObject({ validators: [identity.id] });
   expect(errors).toContain(failure);
-  await seat.stop();
+  await lifecycle.stop();
 }, 5_000);
