@@ -1,7 +1,4 @@
-/**
- * The composition root. `createMesh` validates the options once, builds the parts for the chosen mode in order, and
- * stops them in reverse order. It exposes only the interfaces defined in `protocols/`.
- */
+/** `createMesh`, and what it returns. It exposes only the interfaces defined in `protocols/` and `agents/`. */
 
 import type { Agents } from '../agents/agents.ts';
 import type { Outbox } from '../agents/outbox/outbox.ts';
@@ -10,43 +7,31 @@ import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import { currentCommit } from '../base/commit.ts';
 import { QuorateError } from '../base/errors.ts';
-import { endOfId, type NodeId } from '../base/identity/node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
-import { Log } from '../base/reporting/log.ts';
-import { type Clock, pooledRng, type Rng, realClock } from '../base/runtime/clock.ts';
-import { Emitter } from '../base/runtime/emitter.ts';
-import { FaultBoundary } from '../base/runtime/fault-boundary.ts';
-import { Lifecycle } from '../base/runtime/lifecycle.ts';
+import { pooledRng, realClock } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
-import { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
-import type { Member, MemberState, Members } from '../protocols/membership/membership.ts';
-import type {
-  CallAllOptions,
-  CallOptions,
-  CastAllOptions,
-  CastOptions,
-  StreamOptions,
-} from '../protocols/messaging/call-options.ts';
+import type { Members } from '../protocols/membership/membership.ts';
 import type { AgentLimits } from '../protocols/messaging/limits.ts';
-import type { Answers, CastResult, Messaging } from '../protocols/messaging/messaging.ts';
+import type { Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import { assemble } from './assemble.ts';
-import { HealthWatch } from './health/health.ts';
 import type { MeshStatus } from './health/status.ts';
 import { localPlatform } from './modes/local.ts';
-import { type MeshOptions, type ResolvedOptions, resolveOptions } from './options.ts';
-import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
-import type { NodeTelemetry } from './telemetry/figures.ts';
+import { type Environment, Node } from './node.ts';
+import type { MeshOptions, ResolvedOptions } from './options.ts';
+import type { MeshEvents } from './parts.ts';
+import { resolveOptions } from './resolve-options.ts';
 import { openTelemetry } from './telemetry/open-telemetry.ts';
 
 export type { MeshEvents } from './parts.ts';
@@ -210,313 +195,14 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
   return startNode(resolveOptions(options)) as Promise<Mesh<Custom, Services>>;
 }
 
-/** The environment in which a node runs. Simulations supply their own in place of the real machine. */
-export interface Environment {
-  readonly clock: Clock;
-  readonly rng: Rng;
-  /** Default: unknown, so that a simulation runs alike on every commit. */
-  commit?(): string | undefined;
-  /** Default: none. */
-  telemetry?(options: ResolvedOptions<unknown>): Promise<NodeTelemetry | undefined>;
-  assemble<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>>;
-}
-
 /** Starts a node with options returned by `resolveOptions`. */
 export async function startNode<Custom>(
   options: ResolvedOptions<Custom>,
-  environment?: Environment,
+  environment = thisMachine,
 ): Promise<Mesh<Custom>> {
   const mesh = new Node(options, environment);
   await mesh.start();
   return mesh;
-}
-
-/**
- * Keeps the process alive until the returned function is called. `Clock` timers do not do that, and a single-process
- * mesh has no socket. Without this, a program that awaits a call, a lock or a change would exit early.
- */
-function holdProcess(): () => void {
-  const timer = setInterval(() => undefined, 0x7fff_ffff);
-  return () => clearInterval(timer);
-}
-
-class Node<Custom> implements Mesh<Custom> {
-  readonly #options: ResolvedOptions<Custom>;
-  readonly #events: Emitter<MeshEvents>;
-  readonly #lifecycle: Lifecycle;
-  readonly #faultBoundary: FaultBoundary;
-  readonly #environment: Environment;
-  readonly #startedAt: number;
-  readonly #log: Log;
-  readonly #onError: (error: unknown, where: string) => void;
-  #state: MeshStatus['state'] = 'running';
-  #parts: MeshParts<Custom> | undefined;
-  #stopping: Promise<void> | undefined;
-  #failure: QuorateError | undefined;
-  #isDrained = false;
-  #health: HealthWatch | undefined;
-
-  constructor(options: ResolvedOptions<Custom>, environment: Environment = thisMachine) {
-    this.#options = options;
-    this.#environment = environment;
-    this.#startedAt = environment.clock.wallNow();
-    const { logger, logLevel: levels } = options;
-    const nameOf = (node: string): string => this.#parts?.membership.nameOf(node) ?? endOfId(node);
-    this.#log = new Log({ logger, levels, clock: environment.clock, nameOf });
-    this.#onError = this.#log.errorsOf('node');
-    this.#events = new Emitter((error, type) => this.#onError(error, `listener of '${type}'`));
-    this.#faultBoundary = new FaultBoundary(environment.clock, (part, error, failures) => {
-      // Log the first failure, and later ones exponentially less often.
-      if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
-    });
-    this.#lifecycle = new Lifecycle((part, error) => this.#onError(error, `stopping ${part}`));
-  }
-
-  async start(): Promise<void> {
-    const telemetry = await this.#environment.telemetry?.(this.#options as ResolvedOptions<unknown>);
-    const assembly: Assembly<Custom> = {
-      suspects: new Suspects(this.#faultBoundary.clockOf('node')),
-      options: { ...this.#options, logger: this.#log.of('node') },
-      version,
-      commit: this.#environment.commit?.(),
-      clock: this.#faultBoundary.clockOf('node'),
-      rng: this.#environment.rng,
-      faultBoundary: this.#faultBoundary,
-      lifecycle: this.#lifecycle,
-      events: this.#events,
-      fail: (error) => this.#fail(error),
-      telemetry,
-      log: this.#log,
-      onError: this.#onError,
-    };
-    const { signal } = this.#options;
-    try {
-      signal?.throwIfAborted();
-      this.#lifecycle.add('process', holdProcess());
-      this.#parts = await this.#environment.assemble(assembly);
-      if (telemetry !== undefined)
-        this.#lifecycle.add(
-          'telemetry',
-          telemetry.observe(() => ({ ...this.status(), health: this.health() })),
-        );
-      signal?.throwIfAborted();
-    } catch (error) {
-      await this.#lifecycle.stop(); // Releases resources such as the lock on the data directory.
-      this.#log.stop();
-      this.#faultBoundary.stop();
-      throw error;
-    }
-    if (this.#failure !== undefined) {
-      await this.stop();
-      throw this.#failure;
-    }
-  }
-
-  /** Hands this node's role as a validator over to other members. */
-  async stepDown(): Promise<void> {
-    await this.#running.stepDown?.();
-  }
-
-  get id(): NodeId {
-    return this.#running.id;
-  }
-
-  get registry(): Registry<Custom> {
-    return this.#running.registry;
-  }
-
-  get membership(): Members {
-    return this.#running.membership;
-  }
-
-  get coordination(): Coordination {
-    return this.#running.coordination;
-  }
-
-  get agents(): Agents {
-    return this.#running.agents;
-  }
-
-  get workflows(): Workflows {
-    return this.#running.workflows;
-  }
-
-  get schedules(): Schedules {
-    return this.#running.schedules;
-  }
-
-  get streams(): Streams {
-    return this.#running.streams;
-  }
-
-  get outbox(): Outbox {
-    return this.#running.outbox;
-  }
-
-  get documents(): Documents {
-    return this.#running.documents;
-  }
-
-  get variables(): Variables {
-    return this.#running.variables;
-  }
-
-  get infrastructure(): Infrastructure {
-    return this.#running.infrastructure;
-  }
-
-  get libp2p(): MeshLibp2p {
-    const { libp2p } = this.#running;
-    if (libp2p !== undefined) return libp2p;
-    const text =
-      "mesh.libp2p needs a real network, and this mesh is local or simulated. Use createMesh with mode: 'cluster' or 'hybrid'.";
-    throw new QuorateError('INVALID_OPTIONS', text, { mode: this.#options.mode });
-  }
-
-  call<Reply = Value>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply> {
-    return this.#running.messaging.call<Reply>(target, message, options);
-  }
-
-  cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void> {
-    return this.#running.messaging.cast(target, message, options);
-  }
-
-  callAll<Reply = Value>(
-    target: readonly AgentId[] | Criteria,
-    message: unknown,
-    options?: CallAllOptions,
-  ): Answers<Reply> {
-    return this.#running.messaging.callAll<Reply>(target, message, options);
-  }
-
-  castAll(target: readonly AgentId[] | Criteria, message: unknown, options?: CastAllOptions): Promise<CastResult> {
-    return this.#running.messaging.castAll(target, message, options);
-  }
-
-  stream<Item = Value>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item> {
-    return this.#running.messaging.stream<Item>(target, message, options);
-  }
-
-  ref<Api>(target: AgentId | Criteria): AgentRef<Api> {
-    return this.#running.messaging.ref<Api>(target);
-  }
-
-  setAgentLimits(agent: AgentId, limits: AgentLimits): void {
-    this.#running.messaging.setAgentLimits(agent, limits);
-  }
-
-  on<K extends keyof MeshEvents>(type: K, listener: (event: MeshEvents[K]) => void): () => void {
-    checkEventName(String(type));
-    return this.#events.on(type, listener);
-  }
-
-  status(): MeshStatus {
-    const parts = this.#running;
-    const { name, zone } = parts.membership.get(parts.id) as Member;
-    const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
-    for (const member of parts.membership.members()) members[member.state] += 1;
-    const calls = parts.messaging.status();
-    return {
-      mode: this.#options.mode,
-      state: this.#state,
-      mesh: this.#options.mesh,
-      id: parts.id,
-      name,
-      zone,
-      dataDir: parts.dataDir,
-      ...(parts.persistence && { persistence: parts.persistence() }),
-      discoverable: parts.discoverable ?? false,
-      version,
-      startedAt: this.#startedAt,
-      addresses: parts.addresses(),
-      peers: parts.peers(),
-      members,
-      agents: {
-        here: this.#state === 'running' ? parts.registry.count({}, { scope: 'node' }) : 0,
-        total: this.#state === 'running' ? parts.registry.count() : 0,
-      },
-      feeds: parts.feeds(),
-      calls: {
-        pending: parts.pendingCalls(),
-        mailboxes: calls.mailboxes,
-        retried: calls.retries,
-        refused: calls.refused,
-      },
-      coordination: parts.coordination.status(),
-      variables: parts.variables.status(),
-      infrastructure: parts.infrastructure.status(),
-      lag: parts.lag(),
-      traffic: parts.traffic(),
-      joinFailures: parts.joinFailures(),
-      refused: parts.refused(),
-      lastRefused: parts.lastRefused(),
-    };
-  }
-
-  health(): NodeHealth {
-    this.#health ??= this.#watchHealth();
-    return this.#health.now();
-  }
-
-  #watchHealth(): HealthWatch {
-    const { membership, coordination, isolation, lookAtDisk, lookAtStorage } = this.#running;
-    return new HealthWatch({
-      clock: this.#faultBoundary.clockOf('health'),
-      events: this.#events,
-      lookAtDisk,
-      lookAtStorage,
-      facts: () => ({
-        state: this.#state,
-        isDrained: this.#isDrained,
-        mode: this.#options.mode,
-        coordination: coordination.status(),
-        isPinned: this.#options.coordination.group !== undefined,
-        agentsStuck: this.#running.agentsStuck(),
-        agentsHeld: this.#running.agentsHeld(),
-        documents: this.#running.documents.problems(),
-        failing: this.#faultBoundary.failing(),
-        isolation: this.#options.bootstrap.length === 0 ? undefined : isolation(),
-        nameOf: (node) => membership.nameOf(node),
-      }),
-    });
-  }
-
-  drain(): Promise<void> {
-    this.#isDrained = true;
-    return this.#running.agents.drain();
-  }
-
-  stop(): Promise<void> {
-    this.#stopping ??= this.#stop();
-    return this.#stopping;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
-  }
-
-  async #stop(): Promise<void> {
-    this.#state = 'stopping';
-    await this.#lifecycle.stop();
-    this.#log.stop();
-    this.#faultBoundary.stop();
-    this.#state = 'stopped';
-    this.#health?.stop();
-    this.#events.emit('stopped', { error: this.#failure });
-  }
-
-  #fail(error: QuorateError): void {
-    if (this.#failure !== undefined) return;
-    this.#failure = error;
-    this.#log.of('node').error(error.message, { code: error.code });
-    // During startup, `start` stops the node and throws the error itself. No other code has the node yet.
-    if (this.#parts !== undefined) void this.stop();
-  }
-
-  get #running(): MeshParts<Custom> {
-    if (this.#parts === undefined) throw new Error('unreachable: createMesh hands out only nodes that have started');
-    return this.#parts;
-  }
 }
 
 const thisMachine: Environment = {
@@ -532,7 +218,7 @@ const thisMachine: Environment = {
     // Loaded lazily, because a single-process mesh does not need libp2p.
     const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
     return assembleOnSite(assembly, async (options) => {
-      const node = new Node(options);
+      const node = new Node(options, thisMachine);
       await node.start();
       const ended = new Promise<QuorateError | undefined>((resolve) => {
         for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));

@@ -3,13 +3,9 @@ import * as v from 'valibot';
 import { numberFrom, problemsIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
 import type { Logger } from '../base/reporting/log.ts';
-import {
-  type CoordinationOptions,
-  defaultLogger,
-  type MeshOptions,
-  type ResolvedOptions,
-  resolveOptions,
-} from '../node/options.ts';
+import { defaultLogger } from '../node/default-logger.ts';
+import type { CoordinationOptions, MeshOptions, ResolvedOptions } from '../node/options.ts';
+import { resolveOptions } from '../node/resolve-options.ts';
 
 /** The `createMesh` options for one simulated node, except those that need a real machine or network. */
 export type SimulatedNodeOptions = Pick<

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import { currentLine } from '../../src/deprecated/command-line.ts';
 import * as quorate from '../../src/index.ts';
-import { resolveOptions } from '../../src/node/options.ts';
+import { resolveOptions } from '../../src/node/resolve-options.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
 
 const mesh = await quorate.createMesh({ logger: quiet });

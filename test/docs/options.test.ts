@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { resolveOptions } from '../../src/node/options.ts';
+import { resolveOptions } from '../../src/node/resolve-options.ts';
 
 const text = readFileSync(join(import.meta.dirname, '../../docs/options.md'), 'utf8');
 const documented = new Map(

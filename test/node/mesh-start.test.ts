@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import { type Environment, startNode } from '../../src/node/mesh.ts';
-import { resolveOptions } from '../../src/node/options.ts';
+import { startNode } from '../../src/node/mesh.ts';
+import type { Environment } from '../../src/node/node.ts';
+import { resolveOptions } from '../../src/node/resolve-options.ts';
 import { ManualClock } from '../protocols/registry/harness.ts';
 
 test('failed background work is not retried after the start has failed', async () => {

@@ -2,7 +2,8 @@ import * as v from 'valibot';
 import { describe, expect, it, vi } from 'vitest';
 import { isQuorateError, type QuorateError } from '../../src/base/errors.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
-import { type MeshOptions, resolveOptions } from '../../src/node/options.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
+import { resolveOptions } from '../../src/node/resolve-options.ts';
 
 function problems(options: unknown): Record<string, string> {
   try {

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { defaultLogger } from '../../src/node/options.ts';
+import { defaultLogger } from '../../src/node/default-logger.ts';
 import { withoutSlowness } from '../slowness.ts';
 
 it('only the warnings of a node that waits for others are excused', () => {

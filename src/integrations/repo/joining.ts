@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { given } from '../../control/operation.ts';
 import { invocation, isLoopback } from '../../control/shell/join-line.ts';
 import { readNetworkKey } from '../../control/shell/network-key.ts';
-import { resolveOptions } from '../../node/options.ts';
+import { resolveOptions } from '../../node/resolve-options.ts';
 
 export interface Joining {
   readonly listen?: readonly string[];

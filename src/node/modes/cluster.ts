@@ -6,27 +6,23 @@
 import { OwnStore } from '../../agents/states/own-store.ts';
 import { StatePeers } from '../../agents/states/peers.ts';
 import type { MeshResumption } from '../../agents/supervision/resumption.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
-import { defaultNodeName } from '../../base/identity/node-name.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
-import { formats } from '../../base/version.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Network } from '../../p2p/network.ts';
 import type { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import type { Member as DocumentsMember } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
-import { formerMembers } from '../../protocols/membership/entries.ts';
-import { holdsAll, zoneOnlyRole } from '../../protocols/membership/membership.ts';
-import { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
-import { ClusterMessaging, type RegistryHeads } from '../../protocols/messaging/cluster.ts';
+import { holdsAll } from '../../protocols/membership/membership.ts';
+import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
+import { ClusterMessaging } from '../../protocols/messaging/cluster.ts';
 import type { LocalMessagingOptions } from '../../protocols/messaging/local.ts';
 import { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
-import { answerFinds, Finds } from '../../protocols/registry/finds.ts';
+import { answerFinds, type Finds } from '../../protocols/registry/finds.ts';
 import type { RegistryDependencies } from '../../protocols/registry/local-registry.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import { HeldPart } from '../../protocols/replication/held-part.ts';
@@ -41,6 +37,8 @@ import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
 import type { Locate } from '../wiring/coordination-tools.ts';
 import { documentsMember } from '../wiring/documents.ts';
+import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
+import { makeMembership } from '../wiring/membership.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
 import { clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
@@ -103,7 +101,11 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     if (options.replicate === 'zone') {
       this.#held = new HeldPart(options.zone, options.membership.liars + 1, ofReplication.onError);
     }
-    this.#store = this.#openFeeds();
+    this.#store = openFeeds(assembly, host, {
+      held: this.#held,
+      refusals: this.#refusals,
+      makeRoom: () => this.#departures.makeRoom(),
+    });
     this.#held?.follow(this.#store);
     this.#replication = new Replication({
       meshName: options.mesh,
@@ -192,34 +194,11 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     });
     const registry = this.#registry as Registry<unknown>;
     answerFinds({ network: this.#host.network, clock, rng, registry });
-    if (this.#held !== undefined) this.#finds = this.#findOthers(this.#held, registry);
+    if (this.#held !== undefined) {
+      const parts = { held: this.#held, store: this.#store, replication: this.#replication, registry: this.#registry };
+      this.#finds = findOthers(this.#assembly, this.#host, parts);
+    }
     return this.#registry;
-  }
-
-  /** Sets up the search for agents whose feeds this node does not replicate. */
-  #findOthers(held: HeldPart, registry: Registry<unknown>): Finds {
-    const { clock, lifecycle } = this.#assembly;
-    const finds = new Finds({
-      self: this.self,
-      network: this.#host.network,
-      clock,
-      registry,
-      sources: () => this.#replication.sources(),
-      hold: async (node, source, signal) => {
-        const first = { epoch: 1, seq: 1 };
-        // Wait briefly for the member: one that has just joined appears soon, and a fabricated one never does.
-        using soon = new Deadline(clock, strangerMs);
-        await this.#replication.waitFor(node, 'members', first, soon.signal);
-        held.ask(node, source);
-        await this.#replication.waitFor(node, 'registry', first, signal);
-        await this.#registry.caughtUp(node, signal);
-      },
-    });
-    lifecycle.add('finds', () => finds.stop());
-    this.#store.on('head', ({ author, store }) => {
-      if (author === this.self && store === 'registry') finds.onRegistered();
-    });
-    return finds;
   }
 
   stores(): MemberStores {
@@ -379,36 +358,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     };
   }
 
-  #openFeeds(): FeedStore {
-    const { options, events, onError } = this.#assembly;
-    const { identity, epoch, network, verifier } = this.#host;
-    const allowed = options.allow === undefined ? undefined : new Set<NodeId>([...options.allow, this.self]);
-    const store = new FeedStore({
-      mesh: options.mesh,
-      identity,
-      epoch,
-      ...(allowed === undefined ? {} : { allowed: (author: NodeId) => allowed.has(author) }),
-      // `maxNodes` includes this node, and `maxAuthors` does not.
-      limits: { maxAuthors: options.registry.maxNodes - 1 },
-      holds: this.#held && ((author, name) => this.#held?.holds(author, name) === true),
-      makeRoom: () => this.#departures.makeRoom(),
-      verify: verifier && ((claim) => verifier.verify(claim)),
-      onListenerError: onError,
-    });
-    store.on('quarantined', ({ author, reason }) => {
-      events.emit('quarantined', { node: author, reason });
-      network.ban(author, store.limits.quarantineMs, `quarantined, ${reason}`);
-    });
-    warnWhenFull(this.#assembly, store);
-    store.on('ownFeedConflict', () => {
-      const { message } = sharedIdentity(this.self);
-      this.#refusals.add('an entry signed with the key of this node, by another process');
-      options.logger.error(message, { node: this.self });
-      events.emit('refused', { peer: this.self, reason: message });
-    });
-    return store;
-  }
-
   #refused(peer: NodeId | undefined, reason: string, from?: string): void {
     this.#refusals.add(reason, from);
     this.#assembly.events.emit('refused', { peer, reason });
@@ -423,98 +372,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 /** A node whose store has this many bytes takes no more states that peers hand over. */
 const maxStatesOnDisk = 8 * 2 ** 30;
 const maxStatesInMemory = 256 * 2 ** 20;
-/** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
-const warnFullEveryMs = 60_000;
-/** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
-const strangerMs = 500;
 
 /** The normal outcomes of honest envelopes. Every other outcome that the feeds count is a refusal. */
 const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap', 'not held']);
-
-function makeMembership<Custom>(
-  { options, version, commit, clock, rng, events, fail, neighbours = [] }: Assembly<Custom>,
-  parts: {
-    readonly store: FeedStore;
-    readonly network: Network;
-    readonly former: readonly FormerFeed[];
-    readonly replication: Replication;
-    readonly neededPeers: () => Iterable<NodeId>;
-    readonly busyPeers: () => Iterable<NodeId>;
-    readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
-  },
-): MeshMembership {
-  const { store, network, former, replication, neededPeers, busyPeers, onMisbehaviour } = parts;
-  const membership = new MeshMembership(
-    { feeds: store, network, clock, rng },
-    {
-      bootstrap: options.bootstrap,
-      neighbours,
-      isOptional: options.mode === 'hybrid',
-      discovers: options.libp2p.peerDiscovery.length > 0,
-      former: formerMembers(former, network.self),
-      name: options.name ?? defaultNodeName(network.self, options.dataDir),
-      zone: options.zone,
-      roles: options.replicate === 'zone' ? [...options.roles, zoneOnlyRole] : options.roles,
-      capacity: options.capacity,
-      version,
-      ...(commit !== undefined && { commit }),
-      formats,
-      logger: options.logger,
-      liars: options.membership.liars,
-      removeAfterMs: options.membership.removeAfterMs,
-      digest: () => replication.digest(),
-      onPeerDigest: (peer, digest) => replication.onPeerDigest(peer, digest),
-      synced: (peer) => replication.exchanged(peer),
-      neededPeers,
-      busyPeers,
-      flush: () => replication.flush(),
-      onMisbehaviour: (peer, reason) => onMisbehaviour(peer, `membership: ${reason}`),
-    },
-  );
-  membership.on('change', (change) => {
-    replication.onMemberChange();
-    events.emit('member', change);
-  });
-  membership.on('joinFailed', ({ address, error, final }) => {
-    events.emit('joinFailed', { address, error });
-    // `final` is set only before the first join, so no peer can make a member leave its mesh.
-    if (final) fail(error);
-  });
-  return membership;
-}
-
-/** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
-function warnWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
-  let toldAt = Number.NEGATIVE_INFINITY;
-  store.on('full', ({ author }) => {
-    if (clock.now() - toldAt < warnFullEveryMs) return;
-    toldAt = clock.now();
-    const { maxNodes } = options.registry;
-    const reason = `The mesh has more nodes than registry.maxNodes (${maxNodes}) allows, so this node does not see ${endOfId(author)} and its agents. Raise registry.maxNodes on all nodes, or stop nodes.`;
-    options.logger.warn(reason, { node: author, maxNodes });
-    events.emit('refused', { peer: author, reason });
-  });
-}
-
-function registryHeads<Custom>(
-  store: FeedStore,
-  replication: Replication,
-  registry: ClusterRegistry<Custom>,
-): RegistryHeads {
-  return {
-    flush: () => replication.flushNow('registry'),
-    head: () => store.head(store.self, 'registry'),
-    reached(node, head, signal) {
-      if (replication.has(node, 'registry', head)) return registry.caughtUp(node, signal);
-      return replication.waitFor(node, 'registry', head, signal).then(() => registry.caughtUp(node, signal));
-    },
-  };
-}
-
-function sharedIdentity(self: NodeId): QuorateError {
-  return new QuorateError(
-    'IDENTITY_IN_USE',
-    `Another process uses the identity of this node, ${self}: an entry signed with its key arrived that it has not written. Stop the other process, or give it a data directory of its own; if you know of none, the key was stolen.`,
-    { node: self },
-  );
-}

@@ -11,10 +11,11 @@ import { verifyCertificate } from '../../protocols/coordination/certificates/ver
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
-import { type GroupEvent, GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
+import { GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/coordination/group/group-validators.ts';
 import { reportLostNodes, reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
 import { Offers } from '../../protocols/coordination/group/offers.ts';
+import type { GroupEvent } from '../../protocols/coordination/group/ordering-parts.ts';
 import {
   awaitedCandidates,
   awaitsPromotion,

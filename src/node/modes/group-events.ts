@@ -1,7 +1,7 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
 import type { Logger } from '../../base/reporting/log.ts';
 import type { SplitBrain } from '../../protocols/coordination/group/announcements.ts';
-import type { GroupEvent } from '../../protocols/coordination/group/group-ordering.ts';
+import type { GroupEvent } from '../../protocols/coordination/group/ordering-parts.ts';
 import type { SwitchReason } from '../../protocols/coordination/group/switching.ts';
 import type { Assembly } from '../parts.ts';
 import type { NameOf } from '../wiring/coordination-tools.ts';

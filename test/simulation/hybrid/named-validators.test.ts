@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/node/mesh.ts';
-import { type ResolvedOptions, resolveOptions } from '../../../src/node/options.ts';
+import type { ResolvedOptions } from '../../../src/node/options.ts';
+import { resolveOptions } from '../../../src/node/resolve-options.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
 import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 

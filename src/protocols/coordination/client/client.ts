@@ -4,23 +4,22 @@ import type * as v from 'valibot';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
-import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
-import { endsNormally } from '../../../base/runtime/closable.ts';
-import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import { FormatGate, type FormatGateParts } from './format-gate.ts';
-import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
+import type { TopicListener } from './keyed-waits.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
 
-export type { RetryOptions, Sent };
+import { type Follow, type Following, type Wait, type Watch, Watcher } from './watcher.ts';
+
+export type { Following, RetryOptions, Sent };
 
 const retryable: ReadonlySet<string> = new Set(['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED']);
 
@@ -32,53 +31,6 @@ export const isExpected = (error: unknown): boolean => isRetryable(error) || isQ
 
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
-/** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
-const rereadMs = 2_000;
-
-/** One reason for all: creating an error for each wait that ends would be a noticeable part of its cost. */
-const unfollowed = new DOMException('Nobody waits for this read any more.', 'AbortError');
-
-export interface Follow {
-  readonly topics: readonly string[];
-  /** Leaves out the events that have another `key`. Thousands of such followers are cheap (`keyed-waits.ts`). */
-  readonly key?: string | undefined;
-  /** Reads the state. A failed read is retried soon. An error that is not retryable also goes to `onError`. */
-  read(signal: AbortSignal): Promise<void>;
-  /** Default: reads the state. */
-  readonly onEvent?: ((payload: Value) => void) | undefined;
-  /** Called when events may have been missed. Default: reads the state. */
-  readonly onGap?: () => void;
-  onError(error: unknown): void;
-  /** The polling interval in milliseconds. Default 2,000. */
-  readonly everyMs?: number;
-}
-
-export interface Following {
-  /** Reads the state now, or once more after the read in progress. */
-  read(): void;
-  stop(): void;
-}
-
-export interface Wait<T> extends Pick<Follow, 'key'> {
-  readonly topic: string;
-  /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
-  readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
-  /** Returns true if this event should trigger a read. Default: every event does. */
-  readonly isReason?: (payload: Value) => boolean;
-  /** The polling interval in milliseconds. Default 2,000. */
-  readonly everyMs?: number;
-  /** Reads the state, and returns undefined to keep waiting. An error that is not retryable ends the wait. */
-  read(signal: AbortSignal): Promise<T | undefined>;
-  readonly signal?: AbortSignal | undefined;
-  /** The timeout, and the error to reject with. If undefined, the wait lasts until `signal` aborts. */
-  readonly deadline?: { readonly afterMs: number; error(): Error } | undefined;
-}
-
-export interface Watch<T> extends Pick<Wait<T>, 'topic' | 'fromEvent'> {
-  read(signal: AbortSignal): Promise<T>;
-  isNews(state: T, last: T): boolean;
-  readonly signal: AbortSignal | undefined;
-}
 
 export interface ClientParts extends Pick<FormatGateParts, 'group'> {
   readonly ordering: Ordering;
@@ -95,16 +47,19 @@ export class CommandClient {
   readonly #gate: FormatGate;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
-  readonly #keyed = new KeyedWaits((topic, listener) => this.subscribe(topic, listener));
+  readonly #watcher: Watcher;
   readonly #latencyListeners = new Set<(ms: number) => void>();
-  /** For each `follow` in progress, the function that tells it of the stop. */
-  readonly #followers = new Set<() => void>();
   #hasStopped = false;
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
     this.#sender = new ValueSender({ ...parts, repeat: (command, options) => this.#repeat(command, options) });
     this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
+    this.#watcher = new Watcher({
+      clock: parts.clock,
+      isExpected,
+      subscribe: (topic, listener) => this.subscribe(topic, listener),
+    });
     this.#gate = new FormatGate({ ...parts, ask: (query, options) => this.#ask(query, options) });
   }
 
@@ -113,7 +68,7 @@ export class CommandClient {
     this.#hasStopped = true;
     this.#sender.stop();
     this.#loader.stop();
-    for (const onStop of [...this.#followers]) onStop();
+    this.#watcher.stop();
   }
 
   /** Throws `STOPPED` after `stop`. */
@@ -282,99 +237,18 @@ export class CommandClient {
   }
 
   /** Follows the state: reads it now, after each event or gap, and periodically. Reads never overlap. */
-  follow({ topics, key, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
-    const over = new AbortController();
-    let isReading = false;
-    let isDue = false;
-    const { clock } = this.#parts;
-    const alarm = new Alarm(clock, () => {
-      alarm.set(clock.now() + everyMs);
-      look();
-    });
-    const readDue = async (): Promise<void> => {
-      isReading = true;
-      while (isDue && !over.signal.aborted) {
-        isDue = false;
-        try {
-          await (key === undefined ? read(over.signal) : this.#keyed.inTurn(read, over.signal));
-        } catch (error) {
-          if (over.signal.aborted) break;
-          alarm.set(clock.now() + Math.min(everyMs, rereadMs));
-          if (!isExpected(error)) onError(error);
-        }
-      }
-      isReading = false;
-    };
-    const look = (): void => {
-      isDue = true;
-      if (!isReading) void readDue();
-    };
-    const subscriber = { onEvent: onEvent ?? look, onGap: onGap ?? look };
-    const unsubscribe = topics.map((topic) =>
-      key === undefined ? this.subscribe(topic, subscriber) : this.#keyed.subscribe(topic, key, subscriber),
-    );
-    const onStop = (): void => onError(stopped());
-    this.#followers.add(onStop);
-    alarm.set(clock.now() + everyMs);
-    look();
-    return {
-      read: look,
-      stop: () => {
-        this.#followers.delete(onStop);
-        over.abort(unfollowed);
-        alarm.cancel();
-        for (const remove of unsubscribe) remove();
-      },
-    };
+  follow(follow: Follow): Following {
+    return this.#watcher.follow(follow);
   }
 
   /** Waits until a read or an event yields the awaited value. */
-  async until<T>({ topic, key, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
-    signal?.throwIfAborted();
-    const { promise, resolve, reject } = Promise.withResolvers<T>();
-    const found = (value: T | undefined): void => {
-      if (value !== undefined) resolve(value);
-    };
-    let following: Following | undefined;
-    following = this.follow({
-      topics: [topic],
-      key,
-      read: async (over) => found(await read(over)),
-      onEvent: (payload) => {
-        if (fromEvent !== undefined) found(fromEvent(payload));
-        else if (isReason?.(payload) ?? true) following?.read();
-      },
-      onError: reject,
-      ...(everyMs !== undefined && { everyMs }),
-    });
-    const timer = deadline && this.#parts.clock.after(deadline.afterMs, () => reject(deadline.error()));
-    try {
-      return await untilAborted(promise, signal);
-    } finally {
-      following.stop();
-      timer?.cancel();
-    }
+  until<T>(wait: Wait<T>): Promise<T> {
+    return this.#watcher.until(wait);
   }
 
   /** Yields the current state, then each new one. A slow reader skips to the newest. */
-  async *watch<T>({ topic, fromEvent, read, isNews, signal }: Watch<T>): AsyncGenerator<T, void> {
-    let last: { readonly state: T } | undefined;
-    const ifNews = (state: T | undefined): { readonly state: T } | undefined =>
-      state !== undefined && (last === undefined || isNews(state, last.state)) ? { state } : undefined;
-    for (;;) {
-      try {
-        last = await this.until({
-          topic,
-          signal,
-          fromEvent: fromEvent && ((payload) => ifNews(fromEvent(payload))),
-          read: async (over) => ifNews(await read(over)),
-        });
-      } catch (error) {
-        if (endsNormally(error, signal)) return;
-        throw error;
-      }
-      yield last.state;
-    }
+  watch<T>(watch: Watch<T>): AsyncGenerator<T, void> {
+    return this.#watcher.watch(watch);
   }
 }
 

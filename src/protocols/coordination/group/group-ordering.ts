@@ -7,64 +7,26 @@
 import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
-import type { Network } from '../../../p2p/network.ts';
-import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../client/ordering.ts';
 import { GroupValues } from '../values/group-values.ts';
 import type { SplitBrain } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
-import { type FinderParts, GroupFinder } from './finder.ts';
+import { GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
-import { FoundingDriver, type FoundingRole } from './founding-driver.ts';
+import { FoundingDriver } from './founding-driver.ts';
 import { switched } from './group-errors.ts';
+import { type GroupOrderingParts, groupTools, lifecycleParts } from './ordering-parts.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
 import { SessionGate } from './session-gate.ts';
 import type { Preparation } from './state/preparation.ts';
 import { StateLinks } from './state/state-links.ts';
-import { Switching, type SwitchReason } from './switching.ts';
+import { Switching } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
-import { isFullDisk, type LifecycleParts, type ValidatorEvent, ValidatorLifecycle } from './validator-lifecycle.ts';
-
-export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<LifecycleParts, 'trustChanges'> {
-  /** The default timeout, in milliseconds. */
-  readonly timeoutMs: number;
-  /** True if any member may become a validator. Default false. */
-  readonly trustsMembers?: boolean;
-}
-
-export interface GroupOrderingParts
-  extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
-    Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
-    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge'> {
-  readonly network: Network;
-  readonly protocolSuffix?: string;
-  /** Omitted if this node takes no part in founding the group. */
-  readonly founding?: FoundingRole | undefined;
-  readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
-  /** Returns true if this node was a validator of the group. Its log then shows whether it still is. */
-  readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
-  readonly verifier?: SignatureVerifier;
-  /** As in `ClientDriver`. */
-  readonly defer?: (run: () => void) => void;
-  readonly options: GroupOptions;
-  readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
-  readonly onListenerError: (error: unknown, where: string) => void;
-  readonly log: (level: 'debug' | 'info' | 'warn' | 'error', message: string, data?: Record<string, unknown>) => void;
-  readonly onEvent: (event: GroupEvent) => void;
-}
-
-export type GroupEvent =
-  | { readonly kind: 'learned'; readonly definition: GroupDefinition }
-  | { readonly kind: 'group'; readonly group: Group }
-  | ValidatorEvent
-  /** This node leaves its group for another one. `learned` follows. */
-  | { readonly kind: 'switched'; readonly former: string; readonly group: string; readonly reason: SwitchReason }
-  /** A rival group of validators has appeared in this mesh, or has disappeared. */
-  | { readonly kind: 'splitBrain'; readonly splitBrain: SplitBrain | undefined };
+import { isFullDisk, ValidatorLifecycle } from './validator-lifecycle.ts';
 
 interface Subscription {
   readonly topic: string;
@@ -95,8 +57,7 @@ export class GroupOrdering implements Ordering {
 
   constructor(parts: GroupOrderingParts) {
     this.#parts = parts;
-    const { identity, network, clock, nameOf, ensureConnected, onMisbehaviour, protocolSuffix = '' } = parts;
-    const verifier = parts.verifier ?? new SignatureVerifier();
+    const { network, clock, ensureConnected, onMisbehaviour, protocolSuffix = '' } = parts;
     this.#traffic = new GroupTraffic({
       self: this.self,
       network,
@@ -115,22 +76,11 @@ export class GroupOrdering implements Ordering {
       onOpened: (peer) => this.#session?.events.resubscribe(peer),
       onGone: (peer) => this.#lifecycle.forget(peer),
     });
-    this.#tools = {
-      identity,
-      clock,
+    this.#tools = groupTools(parts, {
       traffic: this.#traffic,
-      verifier,
-      nameOf,
-      sign: (bytes) => {
-        const signature = identity.sign(bytes);
-        verifier.remember({ signer: identity.id, bytes, signature });
-        return signature;
-      },
-      wouldDiverge: parts.wouldDiverge,
       ownFailure: () => this.failure,
       replicateValues: (kept) => this.values.replicatorFor(kept),
-      onError: parts.onListenerError,
-    };
+    });
     const links = {
       network,
       clock,
@@ -385,23 +335,10 @@ export class GroupOrdering implements Ordering {
   }
 
   #makeLifecycle(): ValidatorLifecycle {
-    const { makeMachine, openLog, stores, validatorSince, options, onEvent } = this.#parts;
-    const logsClosed = this.#logsClosed;
     return new ValidatorLifecycle({
+      ...lifecycleParts(this.#parts, this.#logsClosed),
       tools: this.#tools,
-      makeMachine,
-      validatorSince,
-      onEvent,
-      openLog: (definition) => logsClosed.then(() => openLog(definition)),
-      stores: {
-        openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),
-        removeStore: (definition, name) => stores.removeStore(definition, name),
-        salvageValues: stores.salvageValues?.bind(stores),
-      },
       pages: this.#state.pages,
-      isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
-      loadMachine: this.#parts.loadMachine,
-      trustChanges: options.trustChanges,
       announcements: this.#finder.announcements,
       submit: (command) => this.submit(command),
       reconfigure: (validators, f) => this.reconfigure(validators, f),

@@ -7,12 +7,12 @@ import type { Value } from '../../../../src/base/value.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../../src/p2p/simulated/world.ts';
 import { CommandClient } from '../../../../src/protocols/coordination/client/client.ts';
+import { GroupOrdering } from '../../../../src/protocols/coordination/group/group-ordering.ts';
 import type {
   GroupEvent,
   GroupOptions,
   GroupOrderingParts,
-} from '../../../../src/protocols/coordination/group/group-ordering.ts';
-import { GroupOrdering } from '../../../../src/protocols/coordination/group/group-ordering.ts';
+} from '../../../../src/protocols/coordination/group/ordering-parts.ts';
 import type { StoreFiles } from '../../../../src/protocols/coordination/group/state/stores.ts';
 import type { Reducers } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';

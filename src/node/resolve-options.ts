@@ -1,0 +1,279 @@
+/** Validates the options of `createMesh` once. All defaults are in this file, and other code assumes valid options. */
+import { multiaddr } from '@multiformats/multiaddr';
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import * as v from 'valibot';
+import { numberFrom, problemOf, problemsIn, unknownIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
+import { current } from '../base/deprecated.ts';
+import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
+import { hostName } from '../base/identity/node-name.ts';
+import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
+import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machine/quota.ts';
+import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
+import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
+
+function isMultiaddr(text: string): boolean {
+  // biome-ignore lint/plugin/no-swallowed-errors: the parser throws errors of many classes for invalid text.
+  try {
+    return multiaddr(text).getComponents().length > 0;
+  } catch {
+    return false;
+  }
+}
+
+const label = v.pipe(
+  v.string('must be a string'),
+  v.regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 characters of a-z A-Z 0-9 . _ -'),
+);
+const hasPossiblePort = (address: string): boolean => Number(/\/(?:tcp|udp)\/(\d+)/.exec(address)?.[1] ?? 0) <= 65_535;
+const multiaddrText = v.pipe(
+  v.string('must be a multiaddr'),
+  v.maxLength(256, 'must be at most 256 characters'),
+  v.check(hasPossiblePort, 'must have a port of at most 65535'),
+  v.check(
+    isMultiaddr,
+    'must be a multiaddr such as /ip4/127.0.0.1/tcp/4700; the command line also takes localhost:4700',
+  ),
+);
+const addresses = (most: number) =>
+  v.pipe(
+    v.array(multiaddrText, 'must be a list of multiaddrs'),
+    v.maxLength(most, `must have at most ${most} entries`),
+  );
+const listenAddresses = v.pipe(
+  addresses(16),
+  v.check(
+    (given) => !given.some((address) => /\/(wss|tls)(\/|$)/.test(address)),
+    'must not use TLS: listen on /ws, and terminate TLS in a proxy',
+  ),
+);
+const hasMethods = (...names: string[]) =>
+  v.custom<object>(
+    (input) =>
+      typeof input === 'object' &&
+      input !== null &&
+      names.every((name) => typeof (input as Record<string, unknown>)[name] === 'function'),
+    `must have the methods ${names.join(', ')}`,
+  );
+const isStandardSchema = (input: unknown): boolean =>
+  (typeof input === 'object' || typeof input === 'function') && input !== null && '~standard' in input;
+
+const calls = v.object({
+  timeoutMs: v.optional(numberFrom(1, 86_400_000), 60_000),
+  retryBudget: v.optional(numberFrom(0, 1), 0.1),
+  concurrency: v.optional(wholeFrom(1, 1_000_000), 64),
+  mailboxSize: v.optional(wholeFrom(1, 1_000_000), 1_024),
+  maxMessageBytes: v.optional(wholeFrom(1_024, 64 * 1024 * 1024), () => undefined),
+});
+const membership = v.object({
+  liars: v.optional(wholeFrom(0, 4), 1),
+  removeAfterMs: v.optional(numberFrom(1_000, 86_400_000), 30_000),
+  joinTimeoutMs: v.optional(numberFrom(0, 86_400_000)),
+});
+const registry = v.object({
+  maxAgentsPerNode: v.optional(wholeFrom(1, 1_000_000), 10_000),
+  maxNodes: v.optional(wholeFrom(1, 100_000), 1_024),
+});
+const nodeId = v.custom<NodeId>(isNodeId, 'must be a node id (12D3KooW…)');
+const validators = v.optional(
+  v.pipe(
+    v.array(
+      v.union([v.literal('self'), nodeId], "must be a node id (12D3KooW…) or 'self'"),
+      'must be a list of node ids',
+    ),
+    v.minLength(1, 'must name at least one validator'),
+  ),
+);
+const coordination = v.object({
+  validators,
+  zoneValidators: validators,
+  f: v.optional(wholeFrom(0, 21)),
+  group: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-fA-F]{64}$/, 'must be 64 hex digits (quorate validators)'))),
+  found: v.optional(v.picklist(['majority', 'now'], "must be 'majority' or 'now'"), 'majority'),
+  durable: v.optional(v.boolean('must be true or false'), true),
+  timeoutMs: v.optional(numberFrom(1, 86_400_000), 10_000),
+  changes: v.optional(v.picklist(['vote', 'trust'], "must be 'vote' or 'trust'")),
+  promoteUpTo: v.optional(wholeFrom(0, 64)),
+  quotaBytes: v.optional(wholeFrom(leastQuotaBytes, mostQuotaBytes)),
+  machines: v.optional(
+    v.array(
+      hasMethods('start', 'checkCommand', 'checkQuery') as v.GenericSchema<unknown, DefinedStateMachine>,
+      'must be a list of state machines from defineStateMachine',
+    ),
+    [],
+  ),
+});
+
+const libp2pModule = (example: string) =>
+  v.custom<never>((input) => typeof input === 'function', `must be a module of libp2p, such as ${example}`);
+const libp2pModules = (example: string) =>
+  v.optional(v.array(libp2pModule(example), `must be a list, such as [${example}]`), []);
+const libp2p = v.object({
+  transports: libp2pModules('quic()'),
+  peerDiscovery: libp2pModules('mdns()'),
+  services: v.optional(
+    v.pipe(
+      v.custom<object>(
+        (input) => typeof input === 'object' && !Array.isArray(input),
+        'must be an object, such as { echo: echo() }',
+      ),
+      v.record(v.string(), libp2pModule('echo()')),
+    ),
+    {},
+  ),
+});
+
+const isTelemetry = (input: unknown): boolean =>
+  input === false ||
+  ['trace', 'metrics', 'context'].every((name) => typeof (input as OpenTelemetryApi)?.[name as 'trace'] === 'object');
+
+/** Other nodes reject a member entry with more capacities. */
+const maxCapacities = 32;
+
+const level = v.picklist(logLevels);
+
+const groups = { calls, membership, registry, coordination, libp2p };
+
+const schema = v.object({
+  mode: v.optional(v.picklist(['local', 'cluster', 'hybrid'], "must be 'local', 'cluster' or 'hybrid'"), 'local'),
+  mesh: v.optional(label, 'default'),
+  name: v.optional(
+    v.pipe(
+      label,
+      v.check((text) => !isNodeId(text), 'must not be the id of a node'),
+    ),
+  ),
+  zone: v.optional(label),
+  replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
+  roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
+  capacity: v.optional(
+    v.pipe(
+      v.record(label, v.pipe(v.number('must be a number'), v.finite('must be finite'))),
+      v.maxEntries(maxCapacities, `must have at most ${maxCapacities} entries`),
+    ),
+    {},
+  ),
+  measureCapacity: v.optional(v.boolean('must be true or false'), false),
+  dataDir: v.optional(v.pipe(v.string('must be a path'), v.minLength(1, 'must not be empty'))),
+  listen: v.optional(listenAddresses, ['/ip4/127.0.0.1/tcp/0']),
+  announce: v.optional(addresses(16), []),
+  relay: v.optional(v.boolean('must be true or false'), true),
+  bootstrap: v.optional(addresses(64), []),
+  discover: v.optional(v.boolean('must be true or false'), true),
+  networkKey: v.optional(
+    v.pipe(v.string(), v.regex(/^[0-9a-fA-F]{64}$/, 'must be 64 hex digits (quorate keygen --network)')),
+  ),
+  allow: v.optional(
+    v.pipe(
+      v.array(nodeId, 'must be a list of node ids'),
+      v.minLength(1, 'must name at least one node: an empty list would refuse every node'),
+    ),
+  ),
+  metadata: v.optional(
+    v.custom<StandardSchemaV1>(isStandardSchema, 'must be a Standard Schema (valibot, zod, arktype …)'),
+  ),
+  libp2p: v.optional(libp2p, {}),
+  calls: v.optional(calls, {}),
+  membership: v.optional(membership, {}),
+  registry: v.optional(registry, {}),
+  coordination: v.optional(coordination, {}),
+  logger: v.optional(hasMethods('debug', 'info', 'warn', 'error') as v.GenericSchema<unknown, Logger>),
+  logLevel: v.optional(
+    v.union(
+      [level, v.strictObject(v.entriesFromList([...logParts, 'rest'], v.optional(level)))],
+      `must be one of ${logLevels.join(', ')}; or an object with one for any of ${logParts.join(', ')}, rest`,
+    ),
+  ),
+  telemetry: v.optional(
+    v.custom<OpenTelemetryApi | false>(
+      isTelemetry,
+      "must be false, or what `import * as api from '@opentelemetry/api'` gives",
+    ),
+  ),
+  signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
+});
+
+/** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */
+const ofClusters = [
+  ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
+  ...['validators', 'f', 'group', 'found', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
+    (name) => `coordination.${name}`,
+  ),
+];
+
+/**
+ * Validates the options and applies the defaults. Throws one `INVALID_OPTIONS` error whose `data.fields` maps every
+ * invalid field to its problem.
+ */
+export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): ResolvedOptions<Custom> {
+  const options = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
+  const parsed = v.safeParse(schema, options, { message: problemOf });
+  const fields = { ...problemsIn(parsed.issues), ...unknownIn(options, schema.entries, 'createMesh') };
+  for (const [group, { entries }] of Object.entries(groups)) {
+    const given = options?.[group as keyof typeof groups];
+    Object.assign(fields, unknownIn(given, entries, 'createMesh', `${group}.`));
+  }
+  if (options?.mode === undefined || options.mode === 'local') {
+    for (const path of ofClusters) {
+      if (isGiven(options, path))
+        fields[path] ??= "is for a mesh of several nodes; add mode: 'cluster' or 'hybrid', or leave it out";
+    }
+  }
+  if (options?.mode === 'cluster' && isGiven(options, 'coordination.zoneValidators')) {
+    fields['coordination.zoneValidators'] ??=
+      "is for mode: 'hybrid'; in a cluster the same validators decide for all zones";
+  }
+  if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
+    fields['replicate'] ??=
+      "can be 'zone' only with mode: 'hybrid'; other nodes decide for the whole mesh, so they must replicate all of it";
+  }
+  if (options?.measureCapacity && Object.keys({ ...options.capacity, cpu: 0, memoryMB: 0 }).length > maxCapacities) {
+    fields['capacity'] ??= `must have at most ${maxCapacities} entries, including the measured cpu and memoryMB`;
+  }
+  if (Object.keys(fields).length > 0) throw wrongOptions(fields);
+  const {
+    name,
+    zone,
+    membership: { joinTimeoutMs, ...members },
+    dataDir,
+    networkKey,
+    allow,
+    metadata,
+    logger,
+    logLevel,
+    telemetry,
+    signal,
+    coordination: agreement,
+    ...rest
+  } = parsed.output as v.InferOutput<typeof schema>;
+  const isHybrid = rest.mode === 'hybrid';
+  return {
+    ...rest,
+    name,
+    zone: zone ?? (isHybrid ? hostName() : 'default'),
+    membership: { ...members, joinTimeoutMs: joinTimeoutMs ?? (isHybrid ? 0 : 10_000) },
+    dataDir,
+    networkKey: networkKey?.toLowerCase(),
+    allow,
+    coordination: {
+      ...agreement,
+      validators: agreement.validators,
+      f: agreement.f,
+      changes: agreement.changes,
+      promoteUpTo: agreement.promoteUpTo,
+      quotaBytes: agreement.quotaBytes,
+      zoneValidators: agreement.zoneValidators,
+      group: agreement.group?.toLowerCase(),
+    },
+    metadata: metadata as StandardSchemaV1<unknown, Custom> | undefined,
+    logger: unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger)),
+    logLevel: logLevel ?? 'debug',
+    telemetry,
+    signal,
+  };
+}
+
+function isGiven(options: unknown, path: string): boolean {
+  let at = options;
+  for (const name of path.split('.')) at = (at as Readonly<Record<string, unknown>> | null | undefined)?.[name];
+  return at !== undefined;
+}

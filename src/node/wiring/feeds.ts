@@ -1,0 +1,133 @@
+import { QuorateError } from '../../base/errors.ts';
+import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
+import { Deadline } from '../../base/runtime/waiting.ts';
+import { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { RegistryHeads } from '../../protocols/messaging/cluster.ts';
+import type { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
+import { Finds } from '../../protocols/registry/finds.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import type { HeldPart } from '../../protocols/replication/held-part.ts';
+import type { Replication } from '../../protocols/replication/replication.ts';
+import type { RefusalCounts } from '../health/status.ts';
+import type { Host } from '../host.ts';
+import type { Departures } from '../modes/departures.ts';
+import type { Assembly } from '../parts.ts';
+
+/** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
+const warnFullEveryMs = 60_000;
+/** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
+const strangerMs = 500;
+
+interface FeedParts {
+  /** The feeds that this node replicates. Undefined if it replicates all. */
+  readonly held: HeldPart | undefined;
+  readonly refusals: RefusalCounts;
+  readonly makeRoom: Departures['makeRoom'];
+}
+
+export function openFeeds<Custom>(
+  assembly: Assembly<Custom>,
+  host: Host,
+  { held, refusals, makeRoom }: FeedParts,
+): FeedStore {
+  const { options, events, onError } = assembly;
+  const { identity, epoch, network, verifier } = host;
+  const allowed = options.allow === undefined ? undefined : new Set<NodeId>([...options.allow, identity.id]);
+  const store = new FeedStore({
+    mesh: options.mesh,
+    identity,
+    epoch,
+    ...(allowed === undefined ? {} : { allowed: (author: NodeId) => allowed.has(author) }),
+    // `maxNodes` includes this node, and `maxAuthors` does not.
+    limits: { maxAuthors: options.registry.maxNodes - 1 },
+    holds: held && ((author, name) => held.holds(author, name)),
+    makeRoom,
+    verify: verifier && ((claim) => verifier.verify(claim)),
+    onListenerError: onError,
+  });
+  store.on('quarantined', ({ author, reason }) => {
+    events.emit('quarantined', { node: author, reason });
+    network.ban(author, store.limits.quarantineMs, `quarantined, ${reason}`);
+  });
+  warnWhenFull(assembly, store);
+  store.on('ownFeedConflict', () => {
+    const { message } = sharedIdentity(identity.id);
+    refusals.add('an entry signed with the key of this node, by another process');
+    options.logger.error(message, { node: identity.id });
+    events.emit('refused', { peer: identity.id, reason: message });
+  });
+  return store;
+}
+
+interface FindParts<Custom> {
+  readonly held: HeldPart;
+  readonly store: FeedStore;
+  readonly replication: Replication;
+  readonly registry: ClusterRegistry<Custom>;
+}
+
+/** Sets up the search for agents whose feeds this node does not replicate. */
+export function findOthers<Custom>(
+  { clock, lifecycle }: Assembly<Custom>,
+  host: Host,
+  parts: FindParts<Custom>,
+): Finds {
+  const { held, replication, registry } = parts;
+  const finds = new Finds({
+    self: host.identity.id,
+    network: host.network,
+    clock,
+    registry: registry as Registry<unknown>,
+    sources: () => replication.sources(),
+    hold: async (node, source, signal) => {
+      const first = { epoch: 1, seq: 1 };
+      // Wait briefly for the member: one that has just joined appears soon, and a fabricated one never does.
+      using soon = new Deadline(clock, strangerMs);
+      await replication.waitFor(node, 'members', first, soon.signal);
+      held.ask(node, source);
+      await replication.waitFor(node, 'registry', first, signal);
+      await registry.caughtUp(node, signal);
+    },
+  });
+  lifecycle.add('finds', () => finds.stop());
+  parts.store.on('head', ({ author, store }) => {
+    if (author === host.identity.id && store === 'registry') finds.onRegistered();
+  });
+  return finds;
+}
+
+/** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
+function warnWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
+  let toldAt = Number.NEGATIVE_INFINITY;
+  store.on('full', ({ author }) => {
+    if (clock.now() - toldAt < warnFullEveryMs) return;
+    toldAt = clock.now();
+    const { maxNodes } = options.registry;
+    const reason = `The mesh has more nodes than registry.maxNodes (${maxNodes}) allows, so this node does not see ${endOfId(author)} and its agents. Raise registry.maxNodes on all nodes, or stop nodes.`;
+    options.logger.warn(reason, { node: author, maxNodes });
+    events.emit('refused', { peer: author, reason });
+  });
+}
+
+export function registryHeads<Custom>(
+  store: FeedStore,
+  replication: Replication,
+  registry: ClusterRegistry<Custom>,
+): RegistryHeads {
+  return {
+    flush: () => replication.flushNow('registry'),
+    head: () => store.head(store.self, 'registry'),
+    reached(node, head, signal) {
+      if (replication.has(node, 'registry', head)) return registry.caughtUp(node, signal);
+      return replication.waitFor(node, 'registry', head, signal).then(() => registry.caughtUp(node, signal));
+    },
+  };
+}
+
+function sharedIdentity(self: NodeId): QuorateError {
+  return new QuorateError(
+    'IDENTITY_IN_USE',
+    `Another process uses the identity of this node, ${self}: an entry signed with its key arrived that it has not written. Stop the other process, or give it a data directory of its own; if you know of none, the key was stolen.`,
+    { node: self },
+  );
+}

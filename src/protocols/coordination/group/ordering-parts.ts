@@ -1,0 +1,80 @@
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Network } from '../../../p2p/network.ts';
+import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
+import type { Group } from '../../pbft/group.ts';
+import type { SplitBrain } from './announcements.ts';
+import type { GroupDefinition } from './definition.ts';
+import type { FinderParts } from './finder.ts';
+import type { FoundingRole } from './founding-driver.ts';
+import type { SwitchReason } from './switching.ts';
+import type { GroupTools } from './traffic.ts';
+import type { LifecycleParts, ValidatorEvent } from './validator-lifecycle.ts';
+
+export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<LifecycleParts, 'trustChanges'> {
+  /** The default timeout, in milliseconds. */
+  readonly timeoutMs: number;
+  /** True if any member may become a validator. Default false. */
+  readonly trustsMembers?: boolean;
+}
+
+export interface GroupOrderingParts
+  extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
+    Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
+    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge'> {
+  readonly network: Network;
+  readonly protocolSuffix?: string;
+  /** Omitted if this node takes no part in founding the group. */
+  readonly founding?: FoundingRole | undefined;
+  readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
+  /** Returns true if this node was a validator of the group. Its log then shows whether it still is. */
+  readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
+  readonly verifier?: SignatureVerifier;
+  /** As in `ClientDriver`. */
+  readonly defer?: (run: () => void) => void;
+  readonly options: GroupOptions;
+  readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
+  readonly onListenerError: (error: unknown, where: string) => void;
+  readonly log: (level: 'debug' | 'info' | 'warn' | 'error', message: string, data?: Record<string, unknown>) => void;
+  readonly onEvent: (event: GroupEvent) => void;
+}
+
+export type GroupEvent =
+  | { readonly kind: 'learned'; readonly definition: GroupDefinition }
+  | { readonly kind: 'group'; readonly group: Group }
+  | ValidatorEvent
+  /** This node leaves its group for another one. `learned` follows. */
+  | { readonly kind: 'switched'; readonly former: string; readonly group: string; readonly reason: SwitchReason }
+  /** A rival group of validators has appeared in this mesh, or has disappeared. */
+  | { readonly kind: 'splitBrain'; readonly splitBrain: SplitBrain | undefined };
+
+export function groupTools(
+  parts: GroupOrderingParts,
+  own: Pick<GroupTools, 'traffic' | 'ownFailure' | 'replicateValues'>,
+): GroupTools {
+  const { identity, clock, nameOf, wouldDiverge, verifier = new SignatureVerifier(), onListenerError: onError } = parts;
+  const sign = (bytes: Uint8Array): Uint8Array => {
+    const signature = identity.sign(bytes);
+    verifier.remember({ signer: identity.id, bytes, signature });
+    return signature;
+  };
+  return { ...own, identity, clock, verifier, nameOf, sign, wouldDiverge, onError };
+}
+
+/** No file is opened before `logsClosed` has resolved. */
+export function lifecycleParts(parts: GroupOrderingParts, logsClosed: Promise<unknown>) {
+  const { makeMachine, loadMachine, openLog, stores, validatorSince, options, onEvent } = parts;
+  return {
+    makeMachine,
+    loadMachine,
+    validatorSince,
+    onEvent,
+    openLog: (definition) => logsClosed.then(() => openLog(definition)),
+    stores: {
+      openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),
+      removeStore: (definition, name) => stores.removeStore(definition, name),
+      salvageValues: stores.salvageValues?.bind(stores),
+    },
+    isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
+    trustChanges: options.trustChanges,
+  } satisfies Partial<LifecycleParts>;
+}
