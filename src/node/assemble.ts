@@ -16,6 +16,7 @@ import type { StatePeers } from '../agents/states/peers.ts';
 import { MeshStreams } from '../agents/streams/mesh-streams.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
 import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
+import { isOneOf } from '../base/catching.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
@@ -131,7 +132,13 @@ export async function assemble<Custom>(
   const receipts = new SharedReceipts({
     entries: stores.entries,
     former: platform.former,
-    flush: () => void settled().catch(() => undefined), // The health checks report a full disk.
+    flush: () => {
+      // The health checks report a full disk.
+      settled().catch(
+        (error: unknown) =>
+          isOneOf(error, 'DATA_DIR_UNUSABLE', 'STOPPED') || of('outbox').onError(error, 'writing receipts'),
+      );
+    },
     onError: of('outbox').onError,
   });
   // Stopped after messaging, because running calls may still edit documents.

@@ -37,7 +37,7 @@ export class NewStores implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // What has failed is already on its way to the caller.
+    // biome-ignore lint/plugin/no-swallowed-errors: what has failed is already on its way to the caller.
     await Promise.allSettled([...this.#stores.values()].map(({ store }) => store.close()));
     for (const { path } of this.#stores.values()) await removeChunkFile(path);
   }

@@ -1,8 +1,10 @@
 /** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
+
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { createReducers } from '../../agents/reducers.ts';
+import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
@@ -195,11 +197,13 @@ async function writeGroup(
   await memory.save(encodeDefinition(definition));
 }
 
-/** Names the nodes close by, because earlier releases kept most hosts' nodes in `joined`. */
+/** Names the nodes close by, also those in `joined` (`site-root.ts`). */
 async function noNode(dataDir: string): Promise<QuorateError> {
   const roots = [dataDir, dirname(dataDir)].flatMap((root) => [root, joinedIn(root)]);
   // Only a hint: a folder that cannot be read must not hide the error.
-  const near = (await Promise.all(roots.map((root) => nodesIn(root).catch(() => [])))).flat();
+  const near = (await Promise.all(roots.map((root) => nodesIn(root).catch(ignoring('DATA_DIR_UNUSABLE'))))).flatMap(
+    (found) => found ?? [],
+  );
   const hint = near.length === 0 ? '' : `. This machine has ${[...new Set(near)].join(', ')}`;
   return unusable(
     dataDir,

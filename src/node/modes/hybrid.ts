@@ -3,8 +3,9 @@
  * those of a cluster. The node is only a client of the mesh-wide validators, and fails fast when they are unreachable.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { pause } from '../../base/runtime/clock.ts';
+import { delay } from '../../base/runtime/clock.ts';
 import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
 import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
@@ -81,11 +82,11 @@ export function hybridCoordination<Custom>(
     const nodes = (): NodeId[] => parts.entries.nodes().filter((node) => parts.entries.zoneOf(node) === zone);
     // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
     const isTold = options.bootstrap.length > 0;
-    if (!isTold) await parts.membership.whenJoined().catch(() => undefined); // Rejects only on stop.
+    if (!isTold) await whenSettled(parts.membership.whenJoined()); // The event `joinFailed` reports why it rejects.
     if (isTold || nodes().length > 1) await silence;
     for (let turn = 0; !stopping.signal.aborted && ofZone.coordination.status().group === undefined; turn++) {
       if (ownerOf(zoneGroup(options), nodes(), turn) === self) await ofZone.ordering.found();
-      else await pause(clock, lookMs, stopping.signal).catch(() => undefined); // Rejects only on stop.
+      else await delay(clock, lookMs, stopping.signal);
     }
   };
   return {

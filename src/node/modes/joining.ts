@@ -1,5 +1,6 @@
 /** Waits for a starting member to join its mesh, and logs the addresses that reject it. */
 
+import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
@@ -49,7 +50,7 @@ export async function untilJoinedOrAlone<Custom>(
   };
   const unsubscribe = events.on('joinFailed', look);
   look();
-  const joined = membership.whenJoined().catch(() => undefined); // Rejects only on stop.
+  const joined = whenSettled(membership.whenJoined()); // The event `joinFailed` reports why it rejects.
   await Promise.race([joined, alone.promise]);
   unsubscribe();
 }

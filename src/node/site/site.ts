@@ -18,9 +18,11 @@
  * other nodes of the mesh.
  * - `starting/`: locked while a node starts, so that only one of several concurrent starts founds the mesh.
  */
+
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { ignoring, isSystemError } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
@@ -110,7 +112,7 @@ export async function openSite(
     let validatorDir = await readValidatorDir(root);
     const needed = join(root, 'machines');
     const missingMachines = async (): Promise<readonly string[]> => {
-      const names = await readFile(needed, 'utf8').catch(() => '');
+      const names = (await readFile(needed, 'utf8').catch(ignoring(isSystemError))) ?? '';
       return names.split('\n').filter((name) => name !== '' && !machines.includes(name));
     };
     const mayValidate = validatorDir !== undefined && (await missingMachines()).length === 0;
@@ -341,7 +343,7 @@ async function neighboursIn(running: string, { except, tidies = false }: Look = 
   for (const name of names?.sort(guestsFirst) ?? []) {
     if (found.length === maxNeighbours) break;
     const file = join(running, name);
-    const text = await readFile(file, 'utf8').catch(() => '');
+    const text = (await readFile(file, 'utf8').catch(ignoring(isSystemError))) ?? '';
     const end = text.indexOf('\n');
     const dataDir = text.slice(end + 1);
     if (dataDir === except) continue;

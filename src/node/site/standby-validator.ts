@@ -4,7 +4,7 @@
  */
 
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
-import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { type Clock, delay, pause } from '../../base/runtime/clock.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { isFree, type Site } from './site.ts';
 
@@ -139,7 +139,7 @@ export class StandbyValidator {
   async #untilWanted(signal: AbortSignal): Promise<undefined> {
     const { clock, site } = this.#parts;
     while (!signal.aborted && !(await site.isWanted())) {
-      await pause(clock, wantedLookMs, signal).catch(() => undefined);
+      await delay(clock, wantedLookMs, signal);
     }
     return undefined;
   }
@@ -152,6 +152,6 @@ export class StandbyValidator {
     const wakes = hasFailed ? signal : AbortSignal.any([signal, this.#wake.signal]);
     const waitMs = hasFailed ? failedRestMs : this.#eager > 0 ? eagerMs : restMs;
     this.#eager = Math.max(0, this.#eager - 1);
-    await pause(this.#parts.clock, waitMs, wakes).catch(() => undefined);
+    await delay(this.#parts.clock, waitMs, wakes);
   }
 }

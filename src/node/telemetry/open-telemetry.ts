@@ -193,10 +193,11 @@ class TracedActivity implements Activity {
 /** Returns a low-cardinality value for `error.type`. */
 const typeOf = (error: unknown): string => {
   if (isQuorateError(error)) return error.code;
+  // biome-ignore lint/plugin/no-swallowed-errors: applications can throw anything, even a revoked proxy.
   try {
     return error instanceof Error ? error.name : '_OTHER';
   } catch {
-    return '_OTHER'; // Applications can throw anything, even a revoked proxy.
+    return '_OTHER';
   }
 };
 

@@ -1,4 +1,7 @@
 /** Connects shared documents to a member's disk and network. */
+
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayedAddress } from '../../base/identity/relayed-address.ts';
 import { reach } from '../../p2p/channels/outbound-channel.ts';
@@ -42,7 +45,9 @@ async function connectThroughOthers(network: Network, peer: NodeId, signal: Abor
   const others = network.peers().filter((other) => other !== peer);
   for (const relay of around(peer, others).slice(0, maxRelaysTried)) {
     // The caller reports the failure of the direct dial.
-    await network.connect(relayedAddress(relay, peer), { signal, timeoutMs: connectTimeoutMs }).catch(() => undefined);
+    await network
+      .connect(relayedAddress(relay, peer), { signal, timeoutMs: connectTimeoutMs })
+      .catch(ignoring(isQuorateError, () => signal.aborted));
     if (network.isConnected(peer)) return true;
   }
   return false;

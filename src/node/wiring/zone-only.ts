@@ -1,7 +1,8 @@
 /** The parts specific to a node that replicates only its own zone (`replicate: 'zone'`). */
 
 import type { Agents } from '../../agents/agents.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import { holdsAll, type Member, type Membership } from '../../protocols/membership/membership.ts';
@@ -34,7 +35,7 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
         .ensureConnected(chosen.id)
         .then(
           () => true,
-          () => false, // The caller tries another peer.
+          (error: unknown) => ignoring(isQuorateError)(error) ?? false, // The caller tries another peer.
         );
     },
   };

@@ -1,6 +1,6 @@
 /** Builds certificates by collecting matching signatures from enough validators. */
 
-import { QuorateError } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { pause } from '../../../base/runtime/clock.ts';
@@ -100,7 +100,8 @@ function isProven(certificate: Certificate, { name, founders, parameters }: Grou
   try {
     verifyCertificate(certificate, { mesh: name, validators: founders.validators, f: founders.f, parameters });
     return true;
-  } catch {
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
     return false; // The succession is forged. An honest validator sends a valid one.
   }
 }

@@ -6,6 +6,7 @@
  * founders. The succession from the founders to the current validators is signed, and needs no such trust.
  */
 
+import { whenSettled } from '../../../base/catching.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { Network } from '../../../p2p/network.ts';
@@ -162,7 +163,7 @@ export class GroupFinder {
       // The founder may be another node of the candidate's machine.
       if (founder !== this.#parts.tools.identity.id) this.onWhich(founder);
     });
-    this.#remembering = saving.catch(() => undefined); // The caller gets the error.
+    this.#remembering = whenSettled(saving);
     await saving;
   }
 

@@ -5,6 +5,7 @@
 
 import { Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
+import { isQuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
@@ -332,8 +333,9 @@ export class Validator {
     const due = this.#tickFor;
     try {
       await this.#parts.submit(tickCommand);
-    } catch {
+    } catch (error) {
       // Without a quorum, agreed time does not advance. Each caller has its own deadline.
+      if (!isQuorateError(error)) this.#parts.tools.onError(error, 'advancing the agreed time');
     }
     // The tick may have been too early: agreed time can run a little slower than real time.
     const isUnplanned = this.#tickFor === due && this.#tick.at === Number.POSITIVE_INFINITY;

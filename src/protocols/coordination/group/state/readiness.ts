@@ -1,6 +1,8 @@
 /** The question "do you have the state?", which a validator asks before the validators change. One channel for each. */
+
 import * as v from 'valibot';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
@@ -76,7 +78,9 @@ export class ReadinessExchange {
       const given = await untilAborted(arrived.promise, signal);
       if (given === undefined) return 'absent';
       return (given.format ?? rowsFormat) < (asked.format ?? rowsFormat) ? 'old' : given;
-    } catch {
+    } catch (error) {
+      if (!signal.aborted && !this.#stopping.signal.aborted && !isQuorateError(error))
+        this.#parts.onError(error, 'asking a node what it has copied');
       if (!network.isConnected(peer)) return 'absent';
       return channel === undefined && !signal.aborted ? 'old' : 'silent';
     } finally {

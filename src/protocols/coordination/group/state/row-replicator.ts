@@ -2,6 +2,7 @@
  * Ties the tree of rows to the replica's checkpoints: flushes their pages, copies them from peers, and lets the
  * collector delete those that no checkpoint needs. A snapshot's reference is the tree's root.
  */
+import { whenSettled } from '../../../../base/catching.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';
@@ -190,14 +191,14 @@ export class RowReplicator implements CheckpointStore {
         if (hashes.length > 0) {
           const one: Promise<void> = fetchSome(hashes).then(() => void running.delete(one));
           // The race below reports its failure. That may come after other waits.
-          one.catch(() => undefined);
+          void whenSettled(one);
           running.add(one);
         }
         if (running.size < fetchers && (copier.isBusy || running.size === 0)) await pause(clock, 0, signal);
         else await Promise.race(running);
       }
     } finally {
-      await Promise.allSettled(running);
+      await Promise.all([...running].map(whenSettled));
     }
   }
 

@@ -77,7 +77,7 @@ export class ValidatorStores {
   async close(): Promise<void> {
     const stores = [...this.#open.values()];
     this.#open.clear();
-    // A failure to flush loses nothing: no record of the log refers to what was still queued.
+    // biome-ignore lint/plugin/no-swallowed-errors: the log refers to nothing that was still queued.
     await Promise.allSettled(stores.map((store) => store.close()));
   }
 

@@ -124,6 +124,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
     const { snapshot } = this.#options;
     if (snapshot === undefined) return encodeState(this.#state);
     const value = snapshot(this.#state);
+    // biome-ignore lint/plugin/no-swallowed-errors: the second attempt throws again, unless a text was to blame.
     try {
       return encodeState(value);
     } catch {

@@ -222,6 +222,7 @@ const idOf = (of: string, at: number): string => `${of}@${at}`;
 
 /** Migrates the state. Returns false, at every replica alike, if that fails; the old version then stays active. */
 function migrated(running: RunningMachine, before: Active): boolean {
+  // biome-ignore lint/plugin/no-swallowed-errors: the application's code may throw anything, and replicas must not differ.
   try {
     running.migrate(before.running.snapshot(), before.version);
     return true;
