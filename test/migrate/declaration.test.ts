@@ -1,15 +1,16 @@
-/** When a group leaves formats 5 and 6. This file does not load the reducers of format 5. */
-import { describe, expect, test } from 'vitest';
+/** When a group leaves formats 5 and 6. */
+import { describe, expect, test, vi } from 'vitest';
 import { decodeValue, encodeValue } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
 import { loadFormat5 } from '../../src/migrate/reducers.ts';
-import { RulesNotLoadedError } from '../../src/protocols/coordination/machine/machine.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type { Member } from '../../src/protocols/membership/membership.ts';
 import { simulateMesh } from '../../src/testing.ts';
+
+await loadFormat5();
 
 const validators = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const many = Array.from({ length: 64 }, (_, n) =>
@@ -31,10 +32,11 @@ function group() {
 }
 
 test('the founding state is the same without the code of format 5, which its snapshots need', async () => {
+  vi.resetModules();
+  const unloaded = (await import('../../src/migrate/machine.ts')).createMachine(() => true, []);
   const founding = group().machine.snapshot();
-  expect(() => group().machine.restore(founding)).toThrow(RulesNotLoadedError);
-  await loadFormat5();
-  expect(group().machine.snapshot()).toEqual(founding);
+  expect(unloaded.snapshot()).toEqual(founding);
+  expect(() => unloaded.restore(founding)).toThrow('format 5, whose rules are not loaded');
   group().machine.restore(founding);
 });
 
