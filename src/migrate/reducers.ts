@@ -7,8 +7,8 @@ import type { Converter } from '../protocols/coordination/machine/row-reducer.ts
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
-import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import type * as Format5 from './format-5/reducers.ts';
+import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
