@@ -82,12 +82,12 @@ export class Attempts {
   /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
   readonly #halted = new WideAbort();
   /** Each with `isDetached`. */
-  readonly #running = new Map<Promise<void>, boolean>();
+  readonly #running = new Map<Promise<boolean>, boolean>();
   /** Set while the run is paused. */
   #pause: PromiseWithResolvers<void> | undefined;
   /** How many jobs wait for a slot, and how many hold one. */
   #queued = 0;
-  #placed = 0;
+  #withSlot = 0;
 
   constructor(parts: AttemptParts, journal: OwnJournal, over: WideAbort) {
     this.#parts = parts;
@@ -100,11 +100,11 @@ export class Attempts {
   }
 
   get isQueued(): boolean {
-    return this.#queued > 0 && this.#placed === 0;
+    return this.#queued > 0 && this.#withSlot === 0;
   }
 
-  get isPlaced(): boolean {
-    return this.#placed > 0;
+  get hasSlot(): boolean {
+    return this.#withSlot > 0;
   }
 
   /** All that is running waits for children. */
@@ -114,7 +114,7 @@ export class Attempts {
 
   /** No step runs, or is about to. */
   get isResting(): boolean {
-    return this.#pause !== undefined ? this.#placed === 0 : this.#steps().length === 0;
+    return this.#pause !== undefined ? this.#withSlot === 0 : this.#steps().length === 0;
   }
 
   /** Blocks new steps until `resume`. */
@@ -145,7 +145,7 @@ export class Attempts {
     for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
   }
 
-  #steps(): Promise<void>[] {
+  #steps(): Promise<boolean>[] {
     return [...this.#running].flatMap(([one, isDetached]) => (isDetached ? [] : [one]));
   }
 
@@ -154,11 +154,22 @@ export class Attempts {
     while (this.#running.size > 0) await Promise.all(this.#running.keys());
   }
 
-  /** Counts a step or an undo as running until it has settled. `drain` does not wait for work that `isDetached`. */
-  track(work: Promise<void>, isDetached = false): void {
-    const forget = (): void => void this.#running.delete(running);
-    const running = work.then(forget, forget);
+  /**
+   * Counts a step or an undo as running until it has settled. Resolves with false if it was abandoned. `drain` does not
+   * wait for work that `isDetached`.
+   */
+  track(work: Promise<void>, isDetached = false): Promise<boolean> {
+    const running: Promise<boolean> = work.then(
+      () => this.#running.delete(running),
+      (error: unknown) => {
+        this.#running.delete(running);
+        const isHalted = this.#gone.aborted || (this.#halted.aborted && error === this.#halted.share().reason);
+        if (error !== abandoned && !isHalted) this.#parts.tools.onError(error, `workflow run '${this.#parts.id}'`);
+        return false;
+      },
+    );
     this.#running.set(running, isDetached);
+    return running;
   }
 
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
@@ -185,7 +196,7 @@ export class Attempts {
       if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
       const limitedMs = limitedForMs(error);
       const counts = limitedMs === undefined && !lacksQuorum(error);
-      if (counts && (attempt > retries || isHopeless(error))) return tried;
+      if (counts && (attempt > retries || isPermanent(error))) return tried;
       if (counts) attempt += 1;
       waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
       // A spent budget may hold a step for weeks. One note says so, however often the step asks.
@@ -249,7 +260,7 @@ export class Attempts {
     } catch (error) {
       if (late?.signal.aborted) {
         linger();
-        this.track(left as Promise<void>, true);
+        void this.track(left as Promise<void>, true);
       }
       // The step blocked the event loop until the lease was lost. A retry would do the same.
       if (blocked !== undefined && this.#over.aborted) {
@@ -286,7 +297,7 @@ export class Attempts {
     const { slots } = this.#parts;
     const leave = (): void => {
       if (isChild) return;
-      this.#placed -= 1;
+      this.#withSlot -= 1;
       slots.release();
     };
     for (;;) {
@@ -294,7 +305,7 @@ export class Attempts {
       if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
       if (!isChild) {
         if (!slots.tryAcquire()) await this.#queue(needless);
-        this.#placed += 1;
+        this.#withSlot += 1;
       }
       while (this.#journal.isBehind && !this.#over.aborted) await this.#journal.written();
       if (this.#pause === undefined) return leave;
@@ -312,7 +323,7 @@ export class Attempts {
   }
 }
 
-const isHopeless = (error: unknown): boolean =>
+const isPermanent = (error: unknown): boolean =>
   isNonRetryable(error) ||
   (isQuorateError(error) && (error.code === 'PAYLOAD_TOO_LARGE' || error.data['reason'] === 'called-in-step'));
 

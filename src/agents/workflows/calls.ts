@@ -102,7 +102,7 @@ export interface Flow {
   replay(): Promise<never>;
 }
 
-type Winner<Contender> = Awaited<Contender extends () => infer Returned ? Returned : Contender>;
+type Winner<RacePromise> = Awaited<RacePromise extends () => infer Returned ? Returned : RacePromise>;
 
 export interface ChildOptions<T> {
   /** The id of the child. Default: the key that a step would have in its place. */

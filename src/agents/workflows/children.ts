@@ -35,7 +35,7 @@ const refusedMs = 5_000;
 /** The refusals that the code has caused. */
 const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
 const undoMistakes: readonly string[] = ['NOT_FOUND', 'INVALID_ARGUMENT'];
-const patience = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
 
 export class Children {
   /** The ids of the runs that this run waits for. */
@@ -79,7 +79,7 @@ export class Children {
     const { client } = this.#parts.tools;
     const signal = this.#over();
     await this.#persist(signal, undoMistakes, async () => {
-      const answer = await client.repeat({ kind: 'journal.tell', id, what: 'undo' }, { signal, ...patience });
+      const answer = await client.repeat({ kind: 'journal.tell', id, what: 'undo' }, { signal, ...retryForever });
       const text = (): string => `Run '${id}' cannot be undone: it is gone, or another run has started it.`;
       accepted(answer, { NOT_FOUND: text, INVALID_ARGUMENT: text });
       await this.#endOf(id, signal);
@@ -90,7 +90,7 @@ export class Children {
   async #isOwn({ id }: Child, signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
     const query = { kind: 'journal.get', id, details: true };
-    const answer = await client.retry((within) => client.query(query, within), { signal, ...patience });
+    const answer = await client.retry((within) => client.query(query, within), { signal, ...retryForever });
     return parseReply(foundSchema, accepted(answer)).head.parent === this.#parts.id;
   }
 

@@ -8,36 +8,36 @@
  * has changed. Nothing here keeps a result once the code has received it.
  */
 
+import { whenSettled } from '../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { pause, type Timer } from '../../base/runtime/clock.ts';
+import { pause } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
-import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { type AttemptParts, Attempts } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
+import { CrashIsolation } from './crash-isolation.ts';
 import {
   calledInStep,
   causeIn,
   decoded,
   encodeFailure,
   endsItsProcesses,
-  failureIn,
   lostTooMany,
   notAwaited,
   notOwner,
-  type Obstacle,
+  type StuckReason,
   tooManyCalls,
 } from './failures.ts';
-import { Jobs, type RunParts, type Step, type Undo } from './jobs.ts';
+import { Jobs, type RunParts, type Step } from './jobs.ts';
 import { type Entry, type Head, isLargeValue, maxCalls, type Written } from './journal/commands.ts';
+import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
 import { OwnJournal } from './own-journal.ts';
 import { Progress } from './progress.ts';
 import type { RunEnd } from './run-result.ts';
-import { Trial } from './trial.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
@@ -47,19 +47,6 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
   readonly context: OwnContext;
   /** Called when the journal has ended, or continues as new. */
   readonly onEnded: () => void;
-}
-
-/** A call whose outcome the code has not received yet. */
-export interface Call {
-  /** Performs the call and writes its outcome. Not called if the journal has the outcome. */
-  readonly begin: (number: number) => void;
-  /** `index` is that of the outcome's entry. */
-  readonly resolve: (value: Value, index: number) => void;
-  readonly reject: (error: Error) => void;
-  readonly errorOf: (failure: Thrown) => Error;
-  /** It begins even in a run that is being undone, to find a child that an earlier owner has started. */
-  readonly isChild?: boolean | undefined;
-  readonly undo?: ((number: number) => Undo) | undefined;
 }
 
 /**
@@ -77,18 +64,11 @@ export class Execution {
   readonly #over = new WideAbort();
   /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
-  /** How many calls the code has made. */
-  #made = 0;
-  readonly #calls = new Map<number, Call>();
-  readonly #timers = new Map<number, Timer>();
-  /** The steps that the code has begun since it last received an outcome. */
-  #fresh: string[] = [];
+  readonly #calls = new OpenCalls();
   readonly #journal: OwnJournal;
   readonly #attempts: Attempts;
-  readonly #trial: Trial;
+  readonly #isolation: CrashIsolation;
   readonly #jobs: Jobs;
-  /** For each call that is in the journal and that the code has not made yet, its last entry. */
-  readonly #ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
   /** The number of journal entries delivered to the code. */
   delivered = 0;
   #isDelivering = false;
@@ -129,11 +109,11 @@ export class Execution {
       },
       onLost: (error) => this.stop(error),
     });
-    const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools, journal)];
+    const [attempts, isolation] = [new Attempts(parts, journal, over), new CrashIsolation(parts.tools, journal)];
     const { progress } = this;
-    this.#jobs = new Jobs(parts, { journal, attempts, trial, progress, over, refuse: (why) => this.#refuse(why) });
+    this.#jobs = new Jobs(parts, { journal, attempts, isolation, progress, over, refuse: (why) => this.#refuse(why) });
     this.children = new Children(parts, () => over.share());
-    [this.#journal, this.#attempts, this.#trial] = [journal, attempts, trial];
+    [this.#journal, this.#attempts, this.#isolation] = [journal, attempts, isolation];
   }
 
   get token(): number {
@@ -151,14 +131,14 @@ export class Execution {
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    const [journal, trial, over] = [this.#journal, this.#trial, this.#over];
+    const [journal, isolation, over] = [this.#journal, this.#isolation, this.#over];
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
     this.#jobs.writeLeftovers();
     await journal.written();
-    if (await this.#judge()) return;
-    await trial.begin(over);
+    if (await this.#failIfPoison()) return;
+    await isolation.begin(over);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
     if (first === undefined || over.aborted) return;
@@ -169,18 +149,18 @@ export class Execution {
   }
 
   /** Fails a run that ends its processes. Returns true if it was ended without its code, which only undos still need. */
-  async #judge(): Promise<boolean> {
+  async #failIfPoison(): Promise<boolean> {
     const { entries } = this.#journal;
-    const { blame } = this.#trial;
-    if (blame.isGuilty && !this.#ending.aborted) {
-      const error = endsItsProcesses(this.id, blame.losses, blame.isOnCode ? undefined : blame.step);
+    const { crashes } = this.#isolation;
+    if (crashes.isPoison && !this.#ending.aborted) {
+      const error = endsItsProcesses(this.id, crashes.losses, crashes.isOnCode ? undefined : crashes.step);
       await this.write({ kind: 'failing', value: encodeFailure(error) });
     }
-    const isNeedless = blame.isConvicted && !entries.some(({ kind }) => kind === 'done');
-    if (!isNeedless && !(blame.isGuilty && blame.isOnCode)) return false;
+    const isNeedless = crashes.hasFailedAsPoison && !entries.some(({ kind }) => kind === 'done');
+    if (!isNeedless && !(crashes.isPoison && crashes.isOnCode)) return false;
     const index = entries.findIndex(isUndoing);
     const entry = entries[index];
-    if (entry !== undefined) await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(blame.losses));
+    if (entry !== undefined) await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(crashes.losses));
     return true;
   }
 
@@ -228,31 +208,28 @@ export class Execution {
     this.#journal.close();
     this.#attempts.stop(reason);
     this.#endSteps(reason);
-    this.#trial.end();
+    this.#isolation.end();
     this.#stall.cancel();
   }
 
   #endSteps(reason: unknown): void {
     this.#ending.abort(reason);
     this.#attempts.halt(reason);
-    for (const timer of this.#timers.values()) timer.cancel();
-    this.#timers.clear();
+    this.#calls.cancelTimers();
   }
 
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
   register(name: string, call: Call): void {
     this.assertOutsideOfSteps(name);
-    const number = this.#made;
-    const written = this.#ahead.get(number);
+    const number = this.#calls.made;
+    const written = this.#calls.ahead.get(number);
     if (this.#isFrozen || this.#isClosed || this.#over.aborted) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
       return;
     }
-    this.#made += 1;
-    this.#ahead.delete(number);
-    this.#calls.set(number, call);
+    this.#calls.add(call);
     if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
     if (written?.isSettled) void this.#deliver();
     else if (!this.#ending.aborted || call.isChild) call.begin(number);
@@ -267,7 +244,7 @@ export class Execution {
   }
 
   perform(number: number, step: Step): void {
-    if (!step.isChild) this.#fresh.push(step.name);
+    if (!step.isChild) this.#calls.freshSteps.push(step.name);
     this.#jobs.perform(number, step, this.#ending);
   }
 
@@ -280,10 +257,8 @@ export class Execution {
   at(number: number, time: number, outcome: Written): void {
     if (this.#ending.aborted || !this.#calls.has(number)) return;
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
-    this.#timers.set(
-      number,
-      this.#parts.tools.clock.after(waitMs, () => void this.write(outcome)),
-    );
+    const timer = this.#parts.tools.clock.after(waitMs, () => void this.write(outcome));
+    this.#calls.setTimer(number, timer);
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */
@@ -314,10 +289,10 @@ export class Execution {
 
   async #run(input: Uint8Array | undefined): Promise<void> {
     const running = (async () => this.#parts.code(this, decoded(input)))();
-    await Promise.allSettled([running]);
+    await whenSettled(running);
     await this.close(async () => {
       const value = encodeLarge('The result of a workflow', await running);
-      if (this.#fresh.length > 0) this.warn(notAwaited(this.id, this.#fresh));
+      if (this.#calls.freshSteps.length > 0) this.warn(notAwaited(this.id, this.#calls.freshSteps));
       return { kind: 'ended', name: 'done', value };
     });
   }
@@ -331,7 +306,7 @@ export class Execution {
     await settled();
     for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
       // The last outcome may be what makes the code end its process, and undoing does not need it.
-      this.#isFrozen ||= this.#trial.blame.isOnCode && this.#ending.aborted && this.#ahead.size === 0;
+      this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.#calls.ahead.size === 0;
       const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
       const found = isNeeded ? this.#journal.valueAt(this.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
@@ -346,7 +321,7 @@ export class Execution {
     const isAtEnd = this.delivered === this.#journal.entries.length;
     if (isAtEnd || over.aborted) this.#stall.cancel();
     else this.#stall.setBy(tools.clock.now() + stallMs);
-    if (isAtEnd && this.#trial.isOn) void this.#noteIfWaiting();
+    if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
     if (this.#end === undefined || this.#isFrozen || over.aborted) return;
     if (!isAtEnd) this.#refuseNext();
     else if (!this.#ending.aborted) {
@@ -358,49 +333,37 @@ export class Execution {
   async #noteIfWaiting(): Promise<void> {
     // A rejection that nobody handles ends the process only after this tick.
     await pause(this.#parts.tools.clock, 0);
-    const [attempts, trial] = [this.#attempts, this.#trial];
+    const [attempts, isolation] = [this.#attempts, this.#isolation];
     if (this.#isDelivering) return;
     if (this.#ending.aborted) {
-      if (this.#isFrozen && attempts.isWithChildren) trial.onChild();
+      if (this.#isFrozen && attempts.isWithChildren) isolation.onChild();
     } else if (this.#calls.size > 0) {
       // Without an open call, the code is still at work, even if it awaits something.
-      if (attempts.isResting) trial.acquit();
-      else if (!attempts.isPlaced) trial.onQueued();
+      if (attempts.isResting) isolation.onIdle();
+      else if (!attempts.hasSlot) isolation.onQueued();
     }
   }
 
   /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
   #next(): Entry | undefined {
     const entry = this.#journal.entries[this.delivered];
-    const isEarly = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.#made;
+    const isEarly = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.#calls.made;
     return isEarly ? undefined : entry;
   }
 
   #deliverOne(entry: Entry, value: Uint8Array | undefined): void {
-    const { kind, call: number = -1, at } = entry;
     if (isUndoing(entry)) {
       this.#isFrozen = true;
       void this.#parts.context.run(this.#undo, this, entry, value);
     }
-    const call = this.#calls.get(number);
-    if (this.#isFrozen || call === undefined || !isOutcome(entry)) return;
-    this.#calls.delete(number);
-    this.#timers.get(number)?.cancel();
-    this.#timers.delete(number);
-    this.#fresh = [];
-    this.now = at;
+    if (this.#isFrozen || !isOutcome(entry) || !this.#calls.has(entry.call ?? -1)) return;
+    this.now = entry.at;
     this.#resumedAt = this.progress.heardAt(this.delivered - 1, entry);
-    try {
-      if (kind === 'done') call.resolve(decoded(value), this.delivered - 1);
-      else call.reject(call.errorOf(failureIn(value)));
-    } catch (error) {
-      // The validators never read a large value, so any member may have stored one that cannot be decoded.
-      call.reject(error as Error);
-    }
+    this.#calls.settle(entry, value, this.delivered - 1);
   }
 
   async #undo({ kind }: Entry, value: Uint8Array | undefined, unreached?: Error): Promise<void> {
-    if (!(await this.#jobs.undoAll(this.#made, unreached))) return;
+    if (!(await this.#jobs.undoAll(this.#calls.made, unreached))) return;
     await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
   }
 
@@ -411,7 +374,7 @@ export class Execution {
   }
 
   /** Marks the run as stuck until it is resumed. */
-  #refuse(why: Obstacle): void {
+  #refuse(why: StuckReason): void {
     if (this.#isFrozen) return;
     this.#isFrozen = true;
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
@@ -425,13 +388,12 @@ export class Execution {
 
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
   #onEntry(entry: Entry, index: number): void {
-    const { kind, call = -1, name = '' } = entry;
+    const { kind } = entry;
     this.progress.onEntry(entry, index);
-    this.#trial.onEntry(entry);
+    this.#isolation.onEntry(entry);
     this.#jobs.onEntry(entry);
-    if (isOutcome(entry) || kind === 'waits') {
-      if (call >= this.#made) this.#ahead.set(call, { name, isSettled: kind !== 'waits' });
-    } else if (kind === 'pause') this.#attempts.hold();
+    this.#calls.onEntry(entry);
+    if (kind === 'pause') this.#attempts.hold();
     else if (kind === 'resume') this.#attempts.resume();
     else if (isUndoing(entry)) {
       this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
@@ -451,8 +413,6 @@ export class Execution {
 
 /** One error for all runs, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
-
-const isOutcome = ({ kind }: Entry): boolean => kind === 'done' || kind === 'failed';
 
 const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
 

@@ -14,8 +14,8 @@ import {
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
-import type { SuspectStep } from './blame.ts';
 import type { Approval } from './calls.ts';
+import type { SuspectStep } from './crash-count.ts';
 import { maxCalls, maxUnread } from './journal/commands.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
@@ -31,7 +31,7 @@ export function decoded(bytes: Uint8Array | undefined): Value {
 export const encodeFailure = (thrown: unknown): Uint8Array => encodePayload(describeThrown(thrown), maxThrownBytes);
 
 /** The reason why a run is stuck. `call` counts from 1, and is 0 for the run's own code or result. */
-export interface Obstacle {
+export interface StuckReason {
   readonly call: number;
   /** The name of this call in the journal. */
   readonly was: string;

@@ -8,10 +8,11 @@ import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
-import { contender, stakeOf } from './contenders.ts';
-import type { Call, Execution } from './execution.ts';
+import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
 import type { Undo } from './jobs.ts';
+import type { Call } from './open-calls.ts';
+import { entrantOf, racePromise } from './race-promises.ts';
 import { failOnAbort, type Wait, Waits } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
@@ -74,7 +75,7 @@ export function flowOver(execution: Execution, version: number, replay: () => vo
       const waiting = isWait ? waits.collect(() => method(...given)) : undefined;
       const promise = waiting?.[0] ?? method(...given);
       ignorePromise(promise);
-      return contender(promise, waiting?.[1][0]);
+      return racePromise(promise, waiting?.[1][0]);
     };
     return calling as Method;
   }
@@ -221,9 +222,9 @@ async function race(waits: Waits, contenders: readonly unknown[]): Promise<unkno
   const started = contenders.map((one) => (isFunction(one) ? waits.collect(async () => one()) : ([one, []] as const)));
   const ended = started.map(([promise], at) => Promise.allSettled([promise]).then(([outcome]) => ({ outcome, at })));
   const { outcome, at } = await Promise.race(ended);
-  const won = stakeOf(started[at]?.[0]);
+  const won = entrantOf(started[at]?.[0]);
   for (const [promise, begun] of started.toSpliced(at, 1)) {
-    const direct = stakeOf(promise) as Wait | undefined;
+    const direct = entrantOf(promise) as Wait | undefined;
     if (direct !== undefined && direct !== won) waits.withdraw(direct);
     // A function that has received its signal has used it.
     for (const wait of begun) if (wait.isOpen) waits.withdraw(wait);

@@ -1,36 +1,19 @@
 /** Reads the history of a run, with as many of its values as is reasonable to hold in memory. */
 import { valueBytes } from '../../base/encoding/value-reference.ts';
-import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
-import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import { decoded } from './failures.ts';
-import { type Entry, entriesSchema, isLargeValue, isNote } from './journal/commands.ts';
-import { accepted } from './journal/refusals.ts';
-import { type Page, type ReadPage, readJournal } from './journal-pages.ts';
+import { isLargeValue, isNote } from './journal/commands.ts';
+import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';
 import type { HistoryOptions, WorkflowEvent } from './workflows.ts';
 
-/** The most bytes of values in a history. */
-const maxHistoryBytes = 16 << 20;
-
-export function historyOf(
-  client: CommandClient,
-  id: string,
-  sentences: ErrorMessages,
-  given: HistoryOptions,
-): Promise<readonly WorkflowEvent[]> {
-  const options = { signal: given.signal, timeoutMs: given.timeoutMs };
-  return readJournal(client, { id, sentences, options }, (read) => eventsIn(client, read, given));
-}
-
-async function eventsIn(
+export async function eventsIn(
   client: CommandClient,
   read: ReadPage,
   { first, last, largeValues = true, ...options }: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
   const events: WorkflowEvent[] = [];
-  let room = maxHistoryBytes;
+  let room = maxListedBytes;
   let after: number | undefined = last !== undefined && first === undefined ? await startOfLast(read, last) : 0;
   while (after !== undefined && events.length !== first) {
     const page: Page = await read({ kind: room > 0 ? 'journal.read' : 'journal.outline', after });
@@ -64,33 +47,5 @@ async function startOfLast(read: ReadPage, count: number): Promise<number> {
       page = await read({ kind: 'journal.outline', after: page.next });
     }
     if (isWhole || indexes.length >= count) return indexes.at(-count) ?? 0;
-  }
-}
-
-/** Yields the entries of a run, in order. */
-export async function* entriesOf(
-  client: CommandClient,
-  query: Sent & { readonly id: string },
-  sentences: ErrorMessages,
-  options: OrderingOptions | undefined,
-): AsyncGenerator<Entry, void> {
-  for (let after: number | undefined = 0; after !== undefined; ) {
-    const page: Page = parseReply(entriesSchema, accepted(await client.query({ ...query, after }, options), sentences));
-    yield* page.entries;
-    after = page.next;
-  }
-}
-
-/** Loads a value. Returns undefined if its run has dropped it since it was read. */
-export async function loadIfKept(
-  client: CommandClient,
-  stored: Uint8Array,
-  options: OrderingOptions | undefined,
-): Promise<Uint8Array | undefined> {
-  try {
-    return await client.load(stored, options);
-  } catch (error) {
-    if (isQuorateError(error, 'NOT_FOUND')) return undefined;
-    throw error;
   }
 }

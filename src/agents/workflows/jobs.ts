@@ -4,6 +4,7 @@ import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Attempts, Job, Tried, Tries } from './attempts.ts';
 import type { StepContext } from './calls.ts';
+import type { CrashIsolation } from './crash-isolation.ts';
 import {
   causeIn,
   codeHasChanged,
@@ -11,13 +12,12 @@ import {
   encodeFailure,
   isUnstorable,
   lostTooMany,
-  type Obstacle,
+  type StuckReason,
 } from './failures.ts';
 import type { Entry, Written } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Progress } from './progress.ts';
 import { noteAfterMs, type SlowSteps } from './slow-steps.ts';
-import type { Trial } from './trial.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
 import type { WideAbort } from './wide-abort.ts';
 
@@ -51,9 +51,9 @@ interface JobsParts {
   readonly journal: OwnJournal;
   readonly attempts: Attempts;
   readonly progress: Progress;
-  readonly trial: Trial;
+  readonly isolation: CrashIsolation;
   readonly over: WideAbort;
-  readonly refuse: (why: Obstacle) => void;
+  readonly refuse: (why: StuckReason) => void;
 }
 
 export class Jobs {
@@ -72,10 +72,10 @@ export class Jobs {
   onEntry({ kind, at, call = -1 }: Entry): void {
     if (kind === 'started') this.#outcomes = this.#run.outcomesOf(at);
     else if (kind === 'ended' || kind === 'continued') {
-      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(placeOf(outcome));
-    } else if (kind === 'done' || kind === 'failed') this.#outcomes.delete(placeOf({ kind, call }));
+      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(outcomeKeyOf(outcome));
+    } else if (kind === 'done' || kind === 'failed') this.#outcomes.delete(outcomeKeyOf({ kind, call }));
     else if (kind === 'undone' || kind === 'notUndone') {
-      this.#outcomes.delete(placeOf({ kind, call }));
+      this.#outcomes.delete(outcomeKeyOf({ kind, call }));
       this.#undone.add(call);
     }
   }
@@ -88,8 +88,8 @@ export class Jobs {
   /** Returns a key that no other work has: not a later run with this id, nor a step of changed code in this place. */
   keyOf(call: number, name: string): string {
     const { id, mark } = this.#run;
-    const forerunners = this.#parts.progress.forerunnersOf(call, name);
-    return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${forerunners === 0 ? '' : `~${forerunners}`}`;
+    const predecessors = this.#parts.progress.predecessorsOf(call, name);
+    return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${predecessors === 0 ? '' : `~${predecessors}`}`;
   }
 
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
@@ -104,7 +104,7 @@ export class Jobs {
       else void this.#writeOutcome({ kind, value, tries, call, name, tookMs });
     });
     // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
-    attempts.track(performing, isChild);
+    void attempts.track(performing, isChild);
   }
 
   async #try(
@@ -114,7 +114,7 @@ export class Jobs {
     isUndo: boolean,
     unwanted: WideAbort,
   ): Promise<Tried & { readonly tookMs: number; readonly note: (() => void) | undefined }> {
-    const { attempts, progress, trial } = this.#parts;
+    const { attempts, progress, isolation } = this.#parts;
     const { slowSteps } = this.#run;
     const { clock } = this.#run.tools;
     let since: number | undefined;
@@ -125,8 +125,8 @@ export class Jobs {
     const onBegin: Job['onBegin'] = () => {
       if (since === undefined && !isUndo) slowSteps.watch(note);
       since ??= clock.now();
-      if (isChild && isUndo) trial.onChild();
-      return isChild ? undefined : trial.onAttempt(call, name, isUndo);
+      if (isChild && isUndo) isolation.onChild();
+      return isChild ? undefined : isolation.onAttempt(call, name, isUndo);
     };
     const earlier = progress.failuresOf(call, name);
     try {
@@ -151,7 +151,7 @@ export class Jobs {
   }
 
   #writeOutcome(outcome: Written): Promise<void> {
-    this.#outcomes.set(placeOf(outcome), outcome);
+    this.#outcomes.set(outcomeKeyOf(outcome), outcome);
     return this.#parts.journal.write(outcome);
   }
 
@@ -178,28 +178,23 @@ export class Jobs {
       const undo = this.undos.get(call);
       if (undo === undefined) continue;
       const undoing = this.#undo(call, name, undo, held === undefined ? await journal.valueAt(index) : held.value);
-      attempts.track(undoing, undo.isChild);
-      try {
-        await undoing;
-      } catch {
-        return false; // It was abandoned.
-      }
+      if (!(await attempts.track(undoing, undo.isChild))) return false;
     }
     return true;
   }
 
   async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {
-    const { trial, over } = this.#parts;
+    const { isolation, over } = this.#parts;
     const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
     const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
     const { kind, value, tookMs } =
-      trial.blame.isGuilty && !undo.isChild
-        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.blame.losses)), tookMs: undefined }
+      isolation.crashes.isPoison && !undo.isChild
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(isolation.crashes.losses)), tookMs: undefined }
         : await this.#try(call, { ...undo, name, run }, key, true, over);
     await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, tookMs });
   }
 }
 
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */
-const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
+const outcomeKeyOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;

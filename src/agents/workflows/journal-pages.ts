@@ -1,25 +1,27 @@
 /** Reads a journal in pages, and makes sure that all of them are of one run: its id may go to another meanwhile. */
 import type * as v from 'valibot';
-import { QuorateError } from '../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import { entriesSchema } from './journal/commands.ts';
+import { type Entry, entriesSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
 export type Page = v.InferOutput<typeof entriesSchema>;
 export type ReadPage = (query: Sent & { readonly after?: number; readonly last?: number }) => Promise<Page>;
 
+/** The most bytes of values that a history or a list of steps holds in memory. */
+export const maxListedBytes = 16 << 20;
 const maxReadings = 3;
 
 /** Returns what `use` makes of the pages. Calls it again if the run was replaced meanwhile, and in the end rejects. */
 export async function readJournal<T>(
   client: CommandClient,
-  { id, sentences, options }: { id: string; sentences: ErrorMessages; options: OrderingOptions | undefined },
+  { id, messages, options }: { id: string; messages: ErrorMessages; options: OrderingOptions | undefined },
   use: (read: ReadPage) => Promise<T>,
 ): Promise<T> {
   const ask: ReadPage = async (query) =>
-    parseReply(entriesSchema, accepted(await client.query({ id, details: true, ...query }, options), sentences));
+    parseReply(entriesSchema, accepted(await client.query({ id, details: true, ...query }, options), messages));
   for (let reading = 0; reading < maxReadings; reading++) {
     let first: { readonly index: number; readonly at: number | undefined } | undefined;
     let [pages, isCut] = [0, false];
@@ -38,4 +40,32 @@ export async function readJournal<T>(
   }
   const text = `Run '${id}' began anew each time that its journal was read. Try again, or pause it first.`;
   throw new QuorateError('CONFLICT', text, { id, reason: 'replaced' });
+}
+
+/** Yields the entries of a run, in order. */
+export async function* entriesOf(
+  client: CommandClient,
+  query: Sent & { readonly id: string },
+  messages: ErrorMessages,
+  options: OrderingOptions | undefined,
+): AsyncGenerator<Entry, void> {
+  for (let after: number | undefined = 0; after !== undefined; ) {
+    const page: Page = parseReply(entriesSchema, accepted(await client.query({ ...query, after }, options), messages));
+    yield* page.entries;
+    after = page.next;
+  }
+}
+
+/** Loads a value. Returns undefined if its run has dropped it since it was read. */
+export async function loadIfKept(
+  client: CommandClient,
+  stored: Uint8Array,
+  options: OrderingOptions | undefined,
+): Promise<Uint8Array | undefined> {
+  try {
+    return await client.load(stored, options);
+  } catch (error) {
+    if (isQuorateError(error, 'NOT_FOUND')) return undefined;
+    throw error;
+  }
 }

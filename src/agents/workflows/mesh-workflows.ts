@@ -85,10 +85,10 @@ export class MeshWorkflows implements Workflows {
     options: StartRunOptions = {},
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
-    const { id = this.#nextId(workflow), ...patience } = options;
+    const { id = this.#nextId(workflow), ...waiting } = options;
     const isGenerated = options.id === undefined;
     const bytes = encodeInput('The input of a workflow', input);
-    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false }, patience);
+    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false }, waiting);
     return this.get<Result>(id);
   }
 
@@ -98,7 +98,7 @@ export class MeshWorkflows implements Workflows {
     return `${workflow.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
   }
 
-  async #start(started: Child, patience: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
+  async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
     const { id, workflow, input, isGenerated, isUndoable } = started;
     const { client, telemetry } = this.#tools;
     const onAnswer = this.#worker.claim(started);
@@ -117,7 +117,7 @@ export class MeshWorkflows implements Workflows {
     const answer = await during(telemetry, work, async (trace) => {
       traceparent = trace?.traceparent;
       const traced = trace === undefined ? command : { ...command, trace: traceparent };
-      return accepted(await client.repeat(traced, { ...patience, need: parent === undefined ? 'new' : 'open' }), {
+      return accepted(await client.repeat(traced, { ...waiting, need: parent === undefined ? 'new' : 'open' }), {
         ALREADY_EXISTS: (data) =>
           `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
         NOT_PERMITTED: () => `Run '${id}' of the original is still being undone. The new child starts after that.`,

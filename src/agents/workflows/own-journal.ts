@@ -4,7 +4,7 @@
  */
 
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
-import { pause } from '../../base/runtime/clock.ts';
+import { delay } from '../../base/runtime/clock.ts';
 import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
@@ -63,7 +63,7 @@ const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
 const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(entry);
 
-const patience = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
+const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
 const refusalsOf = (id: string): ErrorMessages => ({
   STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
 });
@@ -182,7 +182,7 @@ export class OwnJournal {
         if (signal.aborted) break;
         if (isLoss(error)) onLost(error);
         else if (!isTold) tools.onError(error, `workflow run '${id}'`);
-        await pause(tools.clock, refusedMs, signal).catch(() => undefined);
+        await delay(tools.clock, refusedMs, signal);
       }
     }
     return undefined;
@@ -207,7 +207,7 @@ export class OwnJournal {
         if (refusals === 0) tools.onError(error, `workflow run '${id}'`);
         refusals += 1;
         if (isUnstorable(error) && this.#givesUp(error, refusals)) continue;
-        await pause(tools.clock, refusedMs, over.share()).catch(() => undefined);
+        await delay(tools.clock, refusedMs, over.share());
       }
     }
     this.#writing = undefined;
@@ -245,7 +245,7 @@ export class OwnJournal {
     } catch (error) {
       if (!isRetryable(error)) throw error;
     }
-    answer ??= await tools.client.repeat(command, { ...patience, signal: over.share() });
+    answer ??= await tools.client.repeat(command, { ...retryForever, signal: over.share() });
     over.throwIfAborted();
     const [from, length, at] = parseReply(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait

@@ -58,7 +58,7 @@ export class Progress {
   }
 
   /** Returns how many other steps began in the place of this one, before the code was changed. */
-  forerunnersOf(call: number, name: string): number {
+  predecessorsOf(call: number, name: string): number {
     const names = this.#names.get(call) ?? [];
     return names.includes(name) ? names.indexOf(name) : names.length;
   }

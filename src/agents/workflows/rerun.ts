@@ -3,7 +3,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { abortCode, type Obstacle } from './failures.ts';
+import { abortCode, type StuckReason } from './failures.ts';
 import type { Entry, Head } from './journal/commands.ts';
 import { isApproval } from './journal/questions.ts';
 
@@ -15,7 +15,7 @@ const bare = (label: string): string => label.replace(/^(approval|event|run) /, 
 
 export class RerunPlan {
   readonly #head: Head;
-  /** The result or the error of the run, or its obstacle. */
+  /** The result or the error of the run, or why it is stuck. */
   readonly #outcome: Value;
   /** By call. */
   readonly #names = new Map<number, string>();
@@ -28,11 +28,11 @@ export class RerunPlan {
   constructor(head: Head, outcome: Value) {
     this.#head = head;
     this.#outcome = outcome;
-    const { call = 0, was = '' } = this.#obstacle;
+    const { call = 0, was = '' } = this.#stuckReason;
     if (call > 0) this.#name(call - 1, was);
   }
 
-  get #obstacle(): Partial<Obstacle> {
+  get #stuckReason(): Partial<StuckReason> {
     return this.#head.state === 'stuck' ? { ...(this.#outcome as object) } : {};
   }
 
@@ -59,7 +59,7 @@ export class RerunPlan {
 
   #byDefault(): number {
     const { id, state } = this.#head;
-    if (state === 'stuck') return (this.#obstacle.call || this.#calls + 1) - 1;
+    if (state === 'stuck') return (this.#stuckReason.call || this.#calls + 1) - 1;
     const wait = state === 'failed' ? this.#lastWaits.get(thrownIn(this.#outcome).code) : undefined;
     const first = [...this.#faults].reduce((a, b) => Math.min(a, b), wait ?? this.#calls);
     if (state !== 'done' || first < this.#calls) return first;
@@ -72,7 +72,7 @@ export class RerunPlan {
     const exact = all.filter(([, name]) => name === from);
     const calls = (exact.length > 0 ? exact : all.filter(([, name]) => bare(name) === from)).map(([call]) => call);
     if (calls.length === 0) throw this.#noSuchStep(from, didYouMean(from, this.#distinct()));
-    const stuck = (this.#obstacle.call ?? 0) - 1;
+    const stuck = (this.#stuckReason.call ?? 0) - 1;
     const meant = calls.length === 1 ? calls[0] : calls.find((call) => call === stuck || this.#faults.has(call));
     if (meant !== undefined) return meant;
     const { id } = this.#head;

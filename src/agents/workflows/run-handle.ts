@@ -20,14 +20,15 @@ import type { OrderingOptions } from '../../protocols/coordination/client/orderi
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Approval } from './calls.ts';
 import { decoded } from './failures.ts';
-import { entriesOf, historyOf } from './history.ts';
+import { eventsIn } from './history.ts';
 import { type Control, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import { entriesOf, type ReadPage, readJournal } from './journal-pages.ts';
 import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
 import { noSuchRun, type RunReader } from './run-reader.ts';
 import { type EndOf, resultOf } from './run-result.ts';
-import { stepsOf } from './steps.ts';
+import { stepsArguments, stepsIn } from './steps.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 export interface HandleParts {
@@ -41,7 +42,7 @@ export interface HandleParts {
 /** A caller of `result` is warned when no node has had the run for this long, in milliseconds. */
 const unservedMs = 10_000;
 
-const sentences: ErrorMessages = {
+const messages: ErrorMessages = {
   NOT_FOUND: ({ id }) => noSuchRun(id),
   NOT_PERMITTED: ({ id, reason, state, parent }) => {
     if (reason === 'open') return `Run '${id}' has not ended. Cancel it, or wait for its result, and then delete it.`;
@@ -80,8 +81,11 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
     const payload = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
     // Signals keep their order, even if one must be uploaded first. A cancellation need not wait for that.
     const how = what === 'signal' ? { lane: runTopic(id) } : { need: 'open' as const };
-    accepted(await client.submit({ kind: 'journal.tell', id, what, ...payload }, { ...options, ...how }), sentences);
+    accepted(await client.submit({ kind: 'journal.tell', id, what, ...payload }, { ...options, ...how }), messages);
   }
+
+  const readPages = <T>({ signal, timeoutMs }: OrderingOptions, use: (read: ReadPage) => Promise<T>): Promise<T> =>
+    readJournal(client, { id, messages, options: { signal, timeoutMs } }, use);
 
   return {
     id,
@@ -90,8 +94,8 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
       return (await awaitResult(parts, id, options ?? {})) as Result;
     },
     async status(options) {
-      const { largeValues = true, ...patience } = checkCall('status', statusArguments, options);
-      return reader.statusOf(await reader.find(id, patience), largeValues, patience);
+      const { largeValues = true, ...waiting } = checkCall('status', statusArguments, options);
+      return reader.statusOf(await reader.find(id, waiting), largeValues, waiting);
     },
     watch(options = {}) {
       checkCall('watch', signalArguments, options);
@@ -100,15 +104,18 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
     },
     async history(options = {}) {
       checkCall('history', historyArguments, options);
-      return historyOf(client, id, sentences, options);
+      return readPages(options, (read) => eventsIn(client, read, options));
     },
-    steps: async (options) => stepsOf(client, id, sentences, options),
+    async steps(options = {}) {
+      const wanted = checkCall('steps', stepsArguments, options);
+      return readPages(options, (read) => stepsIn(client, read, wanted));
+    },
     pause: (options) => control('pause', options),
     resume: (options) => control('resume', options),
     cancel: (options) => control('cancel', options),
     async delete(options) {
       checkCall('delete', orderingArguments, options);
-      accepted(await client.submit({ kind: 'journal.delete', id }, options), sentences);
+      accepted(await client.submit({ kind: 'journal.delete', id }, options), messages);
     },
     async signal(event, value, options) {
       checkNames({ event });
@@ -173,9 +180,9 @@ async function* statusesOf(parts: HandleParts, id: string, signal: AbortSignal):
     signal,
   });
   for await (const found of states) {
-    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+    const retryForever = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
     const status = await client
-      .retry((within) => reader.statusOf(found, true, within), patience)
+      .retry((within) => reader.statusOf(found, true, within), retryForever)
       .catch((error) => {
         if (!endsNormally(error, signal)) throw error;
       });
@@ -190,13 +197,13 @@ const newsIn = ({ version, state, node, startedAt, continued = 0, asks = [] }: H
 
 /** Returns the id of the new run. */
 async function rerun(parts: HandleParts, id: string, options: RerunOptions): Promise<string> {
-  const { from, id: given, version, ...patience } = options;
+  const { from, id: given, version, ...waiting } = options;
   const { client } = parts.tools;
-  const { head, outcome } = await parts.reader.find(id, patience);
+  const { head, outcome } = await parts.reader.find(id, waiting);
   const isNeeded = outcome !== undefined && head.state !== 'done';
-  const plan = new RerunPlan(head, isNeeded ? await client.loadValue(outcome, patience) : undefined);
+  const plan = new RerunPlan(head, isNeeded ? await client.loadValue(outcome, waiting) : undefined);
   const outline = { kind: 'journal.outline', id, details: true };
-  for await (const entry of entriesOf(client, outline, sentences, patience)) plan.learn(entry);
+  for await (const entry of entriesOf(client, outline, messages, waiting)) plan.learn(entry);
   const as = given ?? parts.newId(head.workflow);
   // The validators refuse an open run, whatever the step.
   const reused = head.endedAt === undefined && head.state !== 'stuck' ? 0 : plan.reusedBefore(from);
@@ -208,8 +215,8 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions): Pro
       return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
     return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or its result was not kept. Run it again too, with from: ${step}.`;
   };
-  accepted(await client.repeat(command, patience), {
-    ...sentences,
+  accepted(await client.repeat(command, waiting), {
+    ...messages,
     NOT_PERMITTED: whyNot,
     ALREADY_EXISTS: () => `Run '${as}' already exists, and is not a rerun of '${id}'. Use another id.`,
   });

@@ -8,7 +8,6 @@ import type { CommandClient } from '../../protocols/coordination/client/client.t
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { decoded } from './failures.ts';
-import { loadIfKept } from './history.ts';
 import {
   definedSchema,
   foundSchema,
@@ -18,15 +17,14 @@ import {
   versionsSchema,
 } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import { loadIfKept } from './journal-pages.ts';
 import { stuckError } from './run-result.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from './workflows.ts';
 
 export type Found = v.InferOutput<typeof foundSchema>;
-type Patience = OrderingOptions | undefined;
-
 export const noSuchRun = (id: unknown): string =>
   `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
-const sentences: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
+const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
 
 /** The same warning is not repeated until this many others were logged. */
 const maxWarnings = 100;
@@ -41,12 +39,16 @@ export class RunReader {
     this.#warn = warn;
   }
 
-  async find(id: string, options: Patience): Promise<Found> {
+  async find(id: string, options: OrderingOptions | undefined): Promise<Found> {
     const answer = await this.#client.query({ kind: 'journal.get', id, details: true }, options);
-    return parseReply(foundSchema, accepted(answer, sentences));
+    return parseReply(foundSchema, accepted(answer, messages));
   }
 
-  async statusOf({ head, outcome }: Found, largeValues: boolean, options: Patience): Promise<WorkflowStatus> {
+  async statusOf(
+    { head, outcome }: Found,
+    largeValues: boolean,
+    options: OrderingOptions | undefined,
+  ): Promise<WorkflowStatus> {
     const reason = await this.reasonFor({ head, outcome }, options);
     return statusOf(largeValues ? await this.#withQuestions(head, options) : head, reason);
   }
@@ -77,7 +79,11 @@ export class RunReader {
     return found;
   }
 
-  async #reasonInList(head: Head, unserved: Map<string, string>, options: Patience): Promise<string | undefined> {
+  async #reasonInList(
+    head: Head,
+    unserved: Map<string, string>,
+    options: OrderingOptions | undefined,
+  ): Promise<string | undefined> {
     if (head.state === 'stuck') {
       const answer = await this.#client.query({ kind: 'journal.get', id: head.id }, options);
       const now = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
@@ -89,12 +95,12 @@ export class RunReader {
     return unserved.get(key);
   }
 
-  async defined(options: Patience): Promise<readonly string[]> {
+  async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {
     return parseReply(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
   }
 
   /** Returns why a run is waiting or stuck. */
-  async reasonFor({ head, outcome }: Found, options: Patience): Promise<string | undefined> {
+  async reasonFor({ head, outcome }: Found, options: OrderingOptions | undefined): Promise<string | undefined> {
     if (head.state === 'waiting') return this.#whyUnserved(head, options);
     if (head.state !== 'stuck') return undefined;
     return stuckError(head, decoded(outcome && (await loadIfKept(this.#client, outcome, options)))).message;
@@ -108,7 +114,7 @@ export class RunReader {
     this.#warn(`Run '${id}' is waiting. ${reason}`);
   }
 
-  async #whyUnserved({ workflow, version }: Head, options: Patience): Promise<string> {
+  async #whyUnserved({ workflow, version }: Head, options: OrderingOptions | undefined): Promise<string> {
     const client = this.#client;
     const answer = await client.query({ kind: 'journal.versions', workflow }, options);
     const ranges = parseReply(versionsSchema, accepted(answer));
@@ -124,7 +130,7 @@ export class RunReader {
   }
 
   /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */
-  async #withQuestions(head: Head, options: Patience): Promise<Head> {
+  async #withQuestions(head: Head, options: OrderingOptions | undefined): Promise<Head> {
     const waits = [...head.waits];
     let room = maxLargeValueBytes;
     for (const [index, [name, since, question]] of head.waits.entries()) {
@@ -132,7 +138,7 @@ export class RunReader {
       if (question !== undefined || bytes === 0 || bytes > room) continue;
       room -= bytes;
       const answer = await this.#client.query({ kind: 'journal.question', id: head.id, wait }, options);
-      const stored = parseReply(questionSchema, accepted(answer, sentences));
+      const stored = parseReply(questionSchema, accepted(answer, messages));
       waits[index] = [name, since, stored && (await loadIfKept(this.#client, stored, options))];
     }
     return { ...head, waits };

@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { Obstacle } from './failures.ts';
+import type { StuckReason } from './failures.ts';
 import type { Head } from './journal/commands.ts';
 
 type Ended = Pick<Head, 'id' | 'workflow' | 'state' | 'rerunAs'>;
@@ -38,8 +38,8 @@ export function resultOf(head: Ended, outcome: Value): Value {
   throw new QuorateError('WORKFLOW_FAILED', `${about} failed: ${message}`, data, { cause: reviveThrown(thrown) });
 }
 
-export function stuckError({ id, workflow, state }: Ended, obstacle: Value): QuorateError {
-  const { call, was, is, losses, cause } = { ...(obstacle as object) } as Partial<Obstacle>;
+export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
+  const { call, was, is, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
   if (cause !== undefined) {
     const { what, message } = { ...cause };
     const place = call === 0 ? 'its result' : `its step ${call}, '${was}',`;

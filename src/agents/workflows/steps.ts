@@ -1,18 +1,16 @@
 /** Reads a journal as a list of calls, for people. */
 import * as v from 'valibot';
-import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import { wholeFrom } from '../../base/checks/arguments.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { ErrorMessages } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import { decoded } from './failures.ts';
-import { loadIfKept } from './history.ts';
 import type { Shown } from './jobs.ts';
 import { type Entry, isLargeValue } from './journal/commands.ts';
-import { type Page, type ReadPage, readJournal } from './journal-pages.ts';
-import type { StepsOptions, WorkflowStep } from './step.ts';
+import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';
+import type { WorkflowStep } from './step.ts';
 
 type Role = 'question' | 'shown' | 'result' | 'error';
 
@@ -27,26 +25,14 @@ interface Draft {
   readonly values: Map<Role, readonly [index: number, entry: Entry]>;
 }
 
-const maxValuesBytes = 16 << 20;
-const stepsArguments = v.object({
+export const stepsArguments = v.object({
   last: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
   before: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
   largeValues: v.optional(v.boolean('must be true or false'), true),
   ...orderingOptions,
 });
 
-export async function stepsOf(
-  client: CommandClient,
-  id: string,
-  sentences: ErrorMessages,
-  given: StepsOptions = {},
-): Promise<readonly WorkflowStep[]> {
-  const wanted = checkCall('steps', stepsArguments, given);
-  const options = { signal: given.signal, timeoutMs: given.timeoutMs };
-  return readJournal(client, { id, sentences, options }, (read) => stepsIn(client, read, wanted));
-}
-
-async function stepsIn(
+export async function stepsIn(
   client: CommandClient,
   read: ReadPage,
   { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
@@ -60,7 +46,7 @@ async function stepsIn(
     after = next;
   }
   let page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
-  let room = maxValuesBytes;
+  let room = maxListedBytes;
   /** Returns the size of a value that is left out. */
   const load = async (index: number, { value }: Entry): Promise<Uint8Array | number | undefined> => {
     if (typeof value === 'number') {

@@ -5,11 +5,11 @@
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { Written } from './journal/commands.ts';
 
-/** The outcomes of one run, by their place in it. */
+/** The outcomes of one run, by a key of their call. */
 export interface Outcomes {
   values(): Iterable<Written>;
-  set(place: string, outcome: Written): void;
-  delete(place: string): void;
+  set(key: string, outcome: Written): void;
+  delete(key: string): void;
 }
 
 /** Room for the largest result, and for many small ones. Above it, the oldest outcomes are dropped. */
@@ -24,14 +24,14 @@ export class UnwrittenOutcomes {
   of(run: string): Outcomes {
     return {
       values: () => this.#runs.get(run)?.values() ?? [],
-      set: (place, outcome) => this.#set(run, place, outcome),
-      delete: (place) => this.#delete(run, place),
+      set: (key, outcome) => this.#set(run, key, outcome),
+      delete: (key) => this.#delete(run, key),
     };
   }
 
-  #set(run: string, place: string, outcome: Written): void {
-    this.#delete(run, place);
-    this.#runs.set(run, (this.#runs.get(run) ?? new Map<string, Written>()).set(place, outcome));
+  #set(run: string, key: string, outcome: Written): void {
+    this.#delete(run, key);
+    this.#runs.set(run, (this.#runs.get(run) ?? new Map<string, Written>()).set(key, outcome));
     this.#bytes += bytesOf(outcome);
     if (this.#bytes <= maxBytes) return;
     for (const [oldest, outcomes] of this.#runs) {
@@ -42,12 +42,12 @@ export class UnwrittenOutcomes {
     }
   }
 
-  #delete(run: string, place: string): void {
+  #delete(run: string, key: string): void {
     const outcomes = this.#runs.get(run);
-    const outcome = outcomes?.get(place);
+    const outcome = outcomes?.get(key);
     if (outcomes === undefined || outcome === undefined) return;
     this.#bytes -= bytesOf(outcome);
-    outcomes.delete(place);
+    outcomes.delete(key);
     if (outcomes.size === 0) this.#runs.delete(run);
   }
 }

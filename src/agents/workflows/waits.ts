@@ -10,7 +10,6 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { Stake } from './contenders.ts';
 import type { Execution } from './execution.ts';
 import {
   abortCode,
@@ -22,6 +21,7 @@ import {
   withdrawn,
 } from './failures.ts';
 import { maxUnread } from './journal/commands.ts';
+import type { RaceEntrant } from './race-promises.ts';
 
 /** A signal, and the index of its entry. */
 interface Signal {
@@ -29,7 +29,7 @@ interface Signal {
   readonly index: number;
 }
 
-export interface WaitTerms {
+export interface WaitSpec {
   /** `event <name>` or `approval <name>`. */
   readonly label: string;
   readonly question?: Uint8Array;
@@ -51,7 +51,7 @@ export function failOnAbort(
   ignorePromise(ended.finally(() => over.abort()));
 }
 
-export class Wait implements Stake {
+export class Wait implements RaceEntrant {
   readonly label: string;
   interest = 0;
   withdrawal: Error | undefined;
@@ -68,7 +68,7 @@ export class Wait implements Stake {
   /** `unread` resolves with a signal that an earlier wait has left, if any. */
   constructor(
     execution: Execution,
-    terms: WaitTerms,
+    terms: WaitSpec,
     unread: Promise<Signal | undefined> | undefined,
     onLost: (wait: Wait) => void,
   ) {
@@ -98,7 +98,7 @@ export class Wait implements Stake {
     });
   }
 
-  async #begin(call: number, terms: WaitTerms, unread: Promise<Signal | undefined> | undefined): Promise<void> {
+  async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
     const { label: name, question, timeoutMs, signal } = terms;
     let written: Promise<void> | undefined;
@@ -158,7 +158,7 @@ export class Waits {
     this.#execution = execution;
   }
 
-  begin(terms: WaitTerms): Wait {
+  begin(terms: WaitSpec): Wait {
     const { label } = terms;
     this.#warnOfOverlap(label);
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;

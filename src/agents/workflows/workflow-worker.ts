@@ -14,10 +14,10 @@ import { type Definition, Definitions } from './definitions.ts';
 import { Execution } from './execution.ts';
 import { flowOver } from './flow.ts';
 import { claimedSchema, type Entry } from './journal/commands.ts';
+import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
 import type { RunEnd } from './run-result.ts';
 import { SlowSteps } from './slow-steps.ts';
-import { type Engagement, Spreading } from './spreading.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import { leaseMs, WorkerSession } from './worker-session.ts';
 import type { WorkflowOptions } from './workflows.ts';
@@ -46,7 +46,7 @@ export class WorkflowWorker {
   readonly #context = new OwnContext();
   readonly #turns: Turns;
   readonly #slowSteps: SlowSteps;
-  readonly #engagements = new WeakMap<Execution, Engagement>();
+  readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
   #owned: OwnedRuns | undefined;
   #isLeaving = false;
@@ -59,7 +59,7 @@ export class WorkflowWorker {
     this.#parts = parts;
     this.#turns = new Turns(tools.clock);
     this.#slowSteps = new SlowSteps(tools.clock, stopping);
-    const spreading = new Spreading({
+    const loadSharing = new LoadSharing({
       tools,
       stopping,
       definitions: () => this.#definitions.all,
@@ -68,7 +68,7 @@ export class WorkflowWorker {
     });
     const onFirstWaiter = (): void => {
       this.#session.withdrawOffers();
-      spreading.wake();
+      loadSharing.wake();
     };
     const watcher = { now: () => tools.clock.now(), onFirstWaiter };
     this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
@@ -139,7 +139,9 @@ export class WorkflowWorker {
     this.#session.end();
     if (this.#session.hasBegun) {
       // On failure, the lease expires instead.
-      await tools.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch(() => undefined);
+      await tools.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch((error: unknown) => {
+        if (!isExpected(error)) tools.onError(error, 'giving back the runs of workflows');
+      });
     }
   }
 
@@ -151,8 +153,8 @@ export class WorkflowWorker {
     await within(this.#parts.tools.clock, drainMs, Promise.all(this.#executions.map((execution) => execution.drain())));
   }
 
-  #runsOf(definition: Definition): readonly Engagement[] {
-    const all = this.#executions.flatMap((execution) => this.#engagements.get(execution) ?? []);
+  #runsOf(definition: Definition): readonly ActiveRun[] {
+    const all = this.#executions.flatMap((execution) => this.#activeRuns.get(execution) ?? []);
     return all.filter((run) => run.definition === definition);
   }
 
@@ -211,7 +213,7 @@ export class WorkflowWorker {
       startChild: (child, signal) => startChild(child, [id, token], signal),
       agreedNow: () => this.#session.agreedNow(),
     });
-    this.#engagements.set(execution, { execution, definition, version });
+    this.#activeRuns.set(execution, { execution, definition, version });
     return execution;
   }
 }

@@ -46,7 +46,7 @@ export interface Workflows {
   /** Lists runs, newest first. Questions above 32 KiB are left out: `status` has them. */
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
   /** Returns the names of up to 200 workflows that live nodes define. */
-  defined(options?: Patience): Promise<readonly string[]>;
+  defined(options?: WaitLimits): Promise<readonly string[]>;
 }
 
 export interface WorkflowOptions {
@@ -96,18 +96,18 @@ export interface Workflow<Input, Result> extends AsyncDisposable {
   dispose(): Promise<void>;
 }
 
-interface Patience {
+interface WaitLimits {
   readonly signal?: AbortSignal | undefined;
   /** The longest time to wait, in milliseconds. */
   readonly timeoutMs?: number | undefined;
 }
 
-export interface StartRunOptions extends Patience {
+export interface StartRunOptions extends WaitLimits {
   /** 1 to 256 characters. Default: the name of the workflow, followed by twelve hexadecimal digits. */
   readonly id?: string | undefined;
 }
 
-export interface ListRunsOptions extends Patience {
+export interface ListRunsOptions extends WaitLimits {
   readonly workflow?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
@@ -117,12 +117,12 @@ export interface ListRunsOptions extends Patience {
   readonly limit?: number | undefined;
 }
 
-export interface RunStatusOptions extends Patience {
+export interface RunStatusOptions extends WaitLimits {
   /** `false` leaves out the questions above 32 KiB. Default `true`. */
   readonly largeValues?: boolean | undefined;
 }
 
-export interface RerunOptions extends Patience {
+export interface RerunOptions extends WaitLimits {
   /**
    * The first step to run again: its name, or its number counted from 1. Default: where the run is stuck, or else the
    * first step that failed or was undone.
@@ -134,7 +134,7 @@ export interface RerunOptions extends Patience {
   readonly version?: number | undefined;
 }
 
-export interface HistoryOptions extends Patience {
+export interface HistoryOptions extends WaitLimits {
   /** Returns only this many events, the earliest. The first one has the input. Default: all. */
   readonly first?: number | undefined;
   /** Returns only this many events, the latest. Default: all. */
@@ -155,7 +155,7 @@ export interface WorkflowRun<Result = Value> {
    * process) or `LIMIT_EXCEEDED` (the storage is full).
    * Rejects with `TIMED_OUT` after `timeoutMs`.
    */
-  result(options?: Patience): Promise<Result>;
+  result(options?: WaitLimits): Promise<Result>;
   status(options?: RunStatusOptions): Promise<WorkflowStatus>;
   /**
    * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node.
@@ -170,23 +170,23 @@ export interface WorkflowRun<Result = Value> {
   /** Returns the calls of the run so far, by number: their times, inputs, results and errors. */
   steps(options?: StepsOptions): Promise<readonly WorkflowStep[]>;
   /** Lets running steps finish, and starts no new ones until `resume`. */
-  pause(options?: Patience): Promise<void>;
+  pause(options?: WaitLimits): Promise<void>;
   /**
    * Resumes a run that is paused or stuck. Called on any other run that has recorded nothing for 10 s, it moves the run
    * to another node, which repeats the unfinished steps.
    */
-  resume(options?: Patience): Promise<void>;
+  resume(options?: WaitLimits): Promise<void>;
   /**
    * Cancels the run and undoes its finished steps. Resolves when the request is stored; use `result` to wait for the
    * end. Repeating the call on a run that makes no progress moves it to another node, like `resume`. Throws
    * `NOT_PERMITTED` if the run has already ended.
    */
-  cancel(options?: Patience): Promise<void>;
+  cancel(options?: WaitLimits): Promise<void>;
   /**
    * Deletes a run that has ended, and frees its id. Its children stay. Throws `NOT_PERMITTED` if the run is open, or if
    * it is a child whose parent may still need its result.
    */
-  delete(options?: Patience): Promise<void>;
+  delete(options?: WaitLimits): Promise<void>;
   /**
    * Starts a new run with the same input, which reuses the outcomes of the steps before `from`. This run must have ended
    * or be stuck. A stuck one ends as `cancelled`, without undoing anything, because the new run builds on its steps.
@@ -201,7 +201,7 @@ export interface WorkflowRun<Result = Value> {
    * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
    * run has ended.
    */
-  signal(event: string, value?: unknown, options?: Patience): Promise<void>;
+  signal(event: string, value?: unknown, options?: WaitLimits): Promise<void>;
   /**
    * Answers a `flow.approve`. Pass the wait that the person has seen, or its id. A name alone answers only the first
    * question that the run asks under that name. Throws `NOT_FOUND` if the question is not open; `data.waits` then lists
@@ -211,7 +211,11 @@ export interface WorkflowRun<Result = Value> {
    * const [wait] = (await run.status()).waitsFor;
    * await run.approve(wait, { approved: true, by: 'ada' });
    */
-  approve(question: string | Pick<WorkflowWait, 'id'>, decision: boolean | Approval, options?: Patience): Promise<void>;
+  approve(
+    question: string | Pick<WorkflowWait, 'id'>,
+    decision: boolean | Approval,
+    options?: WaitLimits,
+  ): Promise<void>;
 }
 
 export interface WorkflowStatus {

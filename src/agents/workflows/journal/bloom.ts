@@ -9,14 +9,14 @@ const bitsPerText = 4;
 
 type Block = readonly number[];
 
-export interface Place {
+export interface BloomBits {
   readonly block: number;
   isIn(stored: Block | undefined): boolean;
   addedTo(stored: Block | undefined): Block;
 }
 
 /** Returns where a text belongs in a filter of this many blocks. Each holds about 100 texts with 1% of errors. */
-export function placeOf(text: string, blocks: number): Place {
+export function bitsOf(text: string, blocks: number): BloomBits {
   const digest = createHash('sha256').update(text).digest();
   const own = new Array<number>(wordsPerBlock).fill(0);
   for (let bit = 0; bit < bitsPerText; bit++) {

@@ -14,8 +14,8 @@ export class Change {
   readonly time: number;
   readonly runs: Runs;
   readonly workers: Workers;
-  /** Runs with work that may be long: children to cancel, or rows to delete. See `chores.ts`. */
-  readonly chores = new Set<Run>();
+  /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
+  readonly deferred = new Set<Run>();
 
   constructor(context: RowContext) {
     this.context = context;

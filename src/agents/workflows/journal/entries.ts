@@ -34,7 +34,7 @@ export function add(rows: Rows, run: Run, entry: WholeEntry): void {
   }
   run.lastAt = at;
   run.isLarge ||= isBeyondFormat5(value) || (call ?? 0) >= maxFormerCalls;
-  if (call === undefined) steer(run, entry, index);
+  if (call === undefined) applyControl(run, entry, index);
   else if (kind === 'done' || kind === 'failed') settle(rows, run, call, node);
   else if (kind === 'waits') {
     const until = entry.timeoutMs === undefined ? ([] as const) : ([at + entry.timeoutMs] as const);
@@ -67,7 +67,7 @@ function settle(rows: Rows, run: Run, call: number, node: string): void {
 }
 
 /** Applies an entry that belongs to no call. */
-function steer(run: Run, { kind, at, node, name }: Entry, index: number): void {
+function applyControl(run: Run, { kind, at, node, name }: Entry, index: number): void {
   if (kind === 'taken') run.taken = index;
   if (kind === 'taken' || kind === 'resume') run.runningSince = at;
   if (kind === 'pause' || kind === 'resume' || kind === 'cancel') run.isPaused = kind === 'pause';

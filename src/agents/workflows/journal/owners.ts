@@ -82,7 +82,7 @@ export function end(change: Change, run: Run): void {
   if (!mayReopen(run)) run.waiting = 0;
   watchTimeouts(change, run);
   keep(change, run);
-  change.chores.add(run);
+  change.deferred.add(run);
 }
 
 /** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */

@@ -1,7 +1,7 @@
 /** The identity of a wait, and which question a name alone may answer. */
 import { createHash } from 'node:crypto';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { placeOf } from './bloom.ts';
+import { bitsOf } from './bloom.ts';
 import { mailboxOf, payerOf, type Run } from './run.ts';
 import { asked, everAsked, mail, part } from './tables.ts';
 
@@ -29,10 +29,10 @@ export function indexIn(text: string): number | undefined {
 /** Records that the entry at this index asks for an approval. */
 export function noteQuestion(rows: Rows, run: Run, label: string, index: number): void {
   if (rows.has(asked, [run.number, part.asked, label])) return;
-  const place = placeOf(label, blocks);
-  const key: [number, typeof mail.asked, number] = [mailboxOf(run), mail.asked, place.block];
+  const bits = bitsOf(label, blocks);
+  const key: [number, typeof mail.asked, number] = [mailboxOf(run), mail.asked, bits.block];
   const stored = rows.get(everAsked, key);
-  const isFirst = run.continued === 0 || !place.isIn(stored);
+  const isFirst = run.continued === 0 || !bits.isIn(stored);
   rows.put(asked, [run.number, part.asked, label], isFirst ? index : -1, payerOf(run));
-  rows.put(everAsked, key, place.addedTo(stored), payerOf(run));
+  rows.put(everAsked, key, bits.addedTo(stored), payerOf(run));
 }

@@ -26,7 +26,6 @@ import { isStoredValue } from '../../../protocols/coordination/machine/shapes.ts
 import { approve } from './approvals.ts';
 import { attend, dismiss, onTimer } from './attendance.ts';
 import { Change } from './change.ts';
-import { cancel, cancelChildren, doChores } from './chores.ts';
 import {
   alwaysFits,
   entryOf,
@@ -39,6 +38,7 @@ import {
   runTopic,
   type Written,
 } from './commands.ts';
+import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { add, isStale } from './entries.ts';
 import { assign, end, handOver, release } from './owners.ts';
 import { answerTo } from './queries.ts';
@@ -47,7 +47,7 @@ import { expire, forget, isAwaited, unschedule } from './retention.ts';
 import type { Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
-import { continueAsNew, rerun, spoilSources, start } from './starts.ts';
+import { continueAsNew, invalidateSources, rerun, start } from './starts.ts';
 import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
 import { takesLarge } from './workers.ts';
 
@@ -112,7 +112,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       const run = change.runs.get(typeof key === 'string' ? Number(key.slice(timeoutPrefix.length)) : key);
       if (run === undefined) return;
       if (typeof key === 'string') timeOut(change, run);
-      else if (kind === 'timer') change.chores.add(run);
+      else if (kind === 'timer') change.deferred.add(run);
       else expire(change, run);
     });
   }
@@ -121,7 +121,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 export function changing<T>(context: RowContext, act: (change: Change) => T): T {
   const change = new Change(context);
   const result = act(change);
-  doChores(change);
+  doDeferredWork(change);
   change.save();
   return result;
 }
@@ -149,7 +149,9 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
   const { what } = command;
   if (what === 'undo') return undo(change, node, run);
   if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
-  return what === 'signal' || what === 'approve' ? signal(change, node, run, command) : steer(change, node, run, what);
+  return what === 'signal' || what === 'approve'
+    ? signal(change, node, run, command)
+    : applyControl(change, node, run, what);
 }
 
 function append(change: Change, node: NodeId, run: Run, { id, token, entries }: Command<'append'>): Answer {
@@ -166,10 +168,10 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries }: 
     if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
     else if (entry.kind === 'failing') cancelChildren(change, run);
     else if (entry.kind === 'ended') end(change, run);
-    else if (entry.kind === 'undone' || entry.kind === 'notUndone') spoilSources(change, run, entry.call);
+    else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
   }
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
-  doChores(change); // Those who watch this run should find its children cancelled.
+  doDeferredWork(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   return done([from, run.length, time]);
 }
@@ -199,7 +201,7 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
   return announce(change, run);
 }
 
-function steer(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' | 'resume'): Answer {
+function applyControl(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' | 'resume'): Answer {
   const { rows, time } = change;
   const { undoing, isPaused, refusal } = run;
   const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };

@@ -1,10 +1,11 @@
 /** How long an ended run is kept. */
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
+import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
+import { bitsOf } from './bloom.ts';
 import type { Change } from './change.ts';
 import { forEver } from './commands.ts';
 import { mayReopen, payerOf, type Run } from './run.ts';
-import { children, part } from './tables.ts';
-import { rememberId } from './used-ids.ts';
+import { children, part, usedIds } from './tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 const keptMs = 7 * 24 * 3_600_000;
@@ -71,11 +72,28 @@ export function unschedule({ context }: Change, run: Run): void {
   run.expiresAt = undefined;
 }
 
-/** Hides an ended run at once, and frees its id. Its rows are deleted as a chore. */
+/** Hides an ended run at once, and frees its id. Its rows are deleted as deferred work. */
 export function forget(change: Change, run: Run): void {
   if (!run.isGenerated) rememberId(change.rows, run);
   unschedule(change, run);
   if (run.parent !== undefined) change.rows.delete(children, [run.parent, part.child, run.number]);
   run.isForgotten = true;
-  change.chores.add(run);
+  change.deferred.add(run);
+}
+
+/**
+ * The ids of forgotten runs are in a Bloom filter, because a new run with such an id needs other keys for its steps. It
+ * has about 200 KB when full. An error only makes the keys of a run longer.
+ */
+const usedIdBlocks = 1_024;
+
+export function mayHaveBeenUsed(rows: RowReader, id: string): boolean {
+  const bits = bitsOf(id, usedIdBlocks);
+  return bits.isIn(rows.get(usedIds, [bits.block]));
+}
+
+function rememberId(rows: Rows, { id, starter }: Run): void {
+  const bits = bitsOf(id, usedIdBlocks);
+  const stored = rows.get(usedIds, [bits.block]);
+  if (!bits.isIn(stored)) rows.put(usedIds, [bits.block], bits.addedTo(stored), { node: starter, name: '' });
 }

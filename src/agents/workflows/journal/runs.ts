@@ -5,7 +5,7 @@ import { isHalted, packRun, payerOf, type Run, stateOf, unpackRun } from './run.
 import { byWorkflow, free, halted, heads, numbers, open, owned, part } from './tables.ts';
 
 /** The indexes in which a head appears. */
-interface Places {
+interface IndexKeys {
   readonly isKnown: boolean;
   readonly isOpen: boolean;
   readonly halted: [state: string, run: number] | undefined;
@@ -13,9 +13,9 @@ interface Places {
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
 }
 
-const nowhere: Places = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
+const unindexed: IndexKeys = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
 
-function placesOf(run: Run): Places {
+function indexKeysOf(run: Run): IndexKeys {
   const { number, workflow, version, owner, token, ended, refusal, isLarge, isForgotten, copying } = run;
   // A stuck run waits until it is resumed.
   const isFree = owner === undefined && ended === undefined && refusal === undefined && copying === undefined;
@@ -36,7 +36,7 @@ interface Held {
   readonly run: Run;
   /** What the rows say now. */
   stored: readonly Value[] | undefined;
-  places: Places;
+  keys: IndexKeys;
 }
 
 export class Runs {
@@ -58,17 +58,17 @@ export class Runs {
     const stored = this.#rows.get(heads, [number, part.head]);
     if (stored === undefined) return undefined;
     const run = unpackRun(number, stored);
-    this.#held.set(number, { run, stored, places: placesOf(run) });
+    this.#held.set(number, { run, stored, keys: indexKeysOf(run) });
     return run;
   }
 
   add(run: Run): void {
-    this.#held.set(run.number, { run, stored: undefined, places: nowhere });
+    this.#held.set(run.number, { run, stored: undefined, keys: unindexed });
   }
 
   /** Deletes the head of a forgotten run, and what the indexes still say of it. */
   remove(run: Run): void {
-    this.#index(run, this.#held.get(run.number)?.places ?? nowhere, nowhere);
+    this.#index(run, this.#held.get(run.number)?.keys ?? unindexed, unindexed);
     this.#held.delete(run.number);
     this.#rows.delete(heads, [run.number, part.head]);
   }
@@ -80,14 +80,14 @@ export class Runs {
       const stored = packRun(run);
       if (isSame(stored, held.stored)) continue;
       this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
-      const places = placesOf(run);
-      this.#index(run, held.places, places);
+      const keys = indexKeysOf(run);
+      this.#index(run, held.keys, keys);
       held.stored = stored;
-      held.places = places;
+      held.keys = keys;
     }
   }
 
-  #index(run: Run, before: Places, now: Places): void {
+  #index(run: Run, before: IndexKeys, now: IndexKeys): void {
     const rows = this.#rows;
     const { number, id, workflow } = run;
     const payer = payerOf(run);

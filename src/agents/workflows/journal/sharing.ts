@@ -1,6 +1,6 @@
 /**
  * Matches the nodes whose runs wait for a slot with the nodes that have slots to spare. Runs go only to a node that has
- * no line of its own, so nothing moves while all are busy, or while all keep up.
+ * no queue of its own, so nothing moves while all are busy, or while all keep up.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';

@@ -3,17 +3,16 @@ import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type { Change } from './change.ts';
-import { cancelChildren } from './chores.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import { cancelChildren } from './deferred-work.ts';
 import { add, entryAt } from './entries.ts';
 import { assign, end, release } from './owners.ts';
 import { refused } from './refusals.ts';
-import { forget, isAwaited, mayBeUndone } from './retention.ts';
+import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { newRun, payerOf, type Run } from './run.ts';
 import { passMail, putBack } from './signals.ts';
 import { children, part } from './tables.ts';
 import { watchTimeouts } from './timeouts.ts';
-import { mayHaveBeenUsed } from './used-ids.ts';
 
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
 const maxSources = 4;
@@ -122,12 +121,12 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   // Nobody can read the entry, but the owner learns from the length that it was accepted.
   Object.assign(former, { length: former.length + 1, ended: 'done', isForgotten: true });
   watchTimeouts(change, former);
-  change.chores.add(former);
+  change.deferred.add(former);
   assign(change, run);
   if (run.owner !== node) context.emit(nodeTopic(node), run.id);
 }
 
-/** Starts a run that reuses outcomes of one that has ended or is stuck. It is assigned once a chore has copied them. */
+/** Starts a run that reuses outcomes of one that has ended or is stuck. It is assigned once they are copied. */
 export function rerun(
   change: Change,
   node: NodeId,
@@ -157,7 +156,7 @@ export function rerun(
   add(rows, run, { kind: 'started', at: time, node, value: entryAt(rows, source, 0).value });
   source.rerunAs = as;
   source.copiers += 1;
-  change.chores.add(run);
+  change.deferred.add(run);
   if (isOpen) replace(change, node, source, run);
   return done();
 }
@@ -174,7 +173,7 @@ function replace(change: Change, node: NodeId, stuck: Run, run: Run): void {
 }
 
 /** Call it when a run has undone a call. If the outcome came from another run, no further rerun may take it from there. */
-export function spoilSources({ runs }: Change, run: Run, call: number): void {
+export function invalidateSources({ runs }: Change, run: Run, call: number): void {
   let copy: Run | undefined = run;
   for (let depth = 0; depth < maxSources && copy?.source !== undefined && call < copy.reused; depth++) {
     copy = runs.get(copy.source);

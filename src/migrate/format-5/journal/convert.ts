@@ -51,6 +51,6 @@ function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<string,
     run.waiting = 0;
     run.spoiled = 0; // Format 5 has dropped the results.
     keep(change, run);
-    change.chores.add(run);
+    change.deferred.add(run);
   }
 }

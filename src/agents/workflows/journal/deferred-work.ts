@@ -30,21 +30,21 @@ export function cancel(change: Change, run: Run, node: NodeId): void {
 }
 
 /** Call it when a run begins to be undone. From then on it can start no child. */
-export function cancelChildren({ rows, chores }: Change, run: Run): void {
+export function cancelChildren({ rows, deferred }: Change, run: Run): void {
   if (rows.first(children, [run.number, part.child]) === undefined) return;
   run.cancelledUpTo = 0;
-  chores.add(run);
+  deferred.add(run);
 }
 
-/** Does a portion of the chores, parents before their children. */
-export function doChores(change: Change): void {
-  const { chores, context, time } = change;
-  if (chores.size === 0) return;
+/** Does a portion of the deferred work, parents before their children. */
+export function doDeferredWork(change: Change): void {
+  const { deferred, context, time } = change;
+  if (deferred.size === 0) return;
   const budget = { left: maxRunsAtOnce * childCost };
-  for (const run of chores) {
+  for (const run of deferred) {
     const isDone = copySome(change, run, budget) && cancelSome(change, run, budget) && dropSome(change, run, budget);
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
-    chores.delete(run);
+    deferred.delete(run);
   }
 }
 

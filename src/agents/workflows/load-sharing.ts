@@ -10,32 +10,32 @@ import { sharesSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
 /** An execution, with what it runs. */
-export interface Engagement {
+export interface ActiveRun {
   readonly execution: Execution;
   readonly definition: Definition;
   readonly version: number;
 }
 
-export interface SpreadingParts {
+export interface LoadSharingParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'onError'>;
   readonly definitions: () => readonly Definition[];
   /** Returns the runs of a definition that are not being handed over, oldest first. */
-  readonly runsOf: (definition: Definition) => readonly Engagement[];
+  readonly runsOf: (definition: Definition) => readonly ActiveRun[];
   readonly handOver: (execution: Execution, to: NodeId) => void;
   readonly stopping: AbortSignal;
 }
 
-/** How long a line must last, and how often the validators are then asked, in milliseconds. */
+/** How long runs must queue, and how often the validators are then asked, in milliseconds. */
 const askMs = 1_000;
 /** The most runs that are offered at once. Each move is a command. */
 const maxOffered = 2_000;
 
-export class Spreading {
-  readonly #parts: SpreadingParts;
+export class LoadSharing {
+  readonly #parts: LoadSharingParts;
   readonly #alarm: Alarm;
   #isAsking = false;
 
-  constructor(parts: SpreadingParts) {
+  constructor(parts: LoadSharingParts) {
     this.#parts = parts;
     this.#alarm = new Alarm(parts.tools.clock, () => void this.#spread());
     parts.stopping.addEventListener('abort', () => this.#alarm.cancel(), { once: true });
@@ -67,7 +67,7 @@ export class Spreading {
     if (crowded().length > 0) this.wake();
   }
 
-  async #offer({ name, slots }: Definition, version: number, runs: readonly Engagement[]): Promise<void> {
+  async #offer({ name, slots }: Definition, version: number, runs: readonly ActiveRun[]): Promise<void> {
     const { tools, handOver, stopping: signal } = this.#parts;
     const command = { kind: 'journal.share', workflow: name, version, queued: runs.length, slots: slots.count };
     const shares = parseReply(sharesSchema, accepted(await tools.client.submit(command, { signal })));

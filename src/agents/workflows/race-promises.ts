@@ -7,7 +7,7 @@
  */
 
 /** The wait that a promise stems from, directly or through `then`. */
-export interface Stake {
+export interface RaceEntrant {
   /** Above 0 while some code may still use the outcome. */
   interest: number;
   /** The error for code that begins to listen now, if the wait was withdrawn. */
@@ -17,8 +17,8 @@ export interface Stake {
 
 type Callback = ((value: never) => unknown) | null | undefined;
 
-interface Contender extends Promise<unknown> {
-  stake: Stake | undefined;
+interface RacePromise extends Promise<unknown> {
+  entrant: RaceEntrant | undefined;
   /** It was made by `then`, and has no listener itself. So its first listener adds no interest. */
   isLast: boolean;
 }
@@ -27,7 +27,7 @@ interface Race {
   readonly onRejected: Callback;
   /** `Promise.any` goes on after a rejection. */
   endsOnRejection: boolean;
-  readonly contenders: Contender[];
+  readonly contenders: RacePromise[];
 }
 
 /** By the function that resolves the race. */
@@ -38,39 +38,42 @@ const prototype: object = Object.setPrototypeOf(
   {
     // Anything but `Promise` makes `await` call `then`.
     get constructor(): unknown {
-      const { stake } = this as unknown as Contender;
-      if (stake === undefined) return Promise;
-      stake.interest += 1;
-      return stake.withdrawal === undefined ? Promise : undefined;
+      const { entrant } = this as unknown as RacePromise;
+      if (entrant === undefined) return Promise;
+      entrant.interest += 1;
+      return entrant.withdrawal === undefined ? Promise : undefined;
     },
     // biome-ignore lint/suspicious/noThenProperty: these are promises
-    then(this: Contender, onFulfilled: Callback, onRejected: Callback): Promise<unknown> {
-      const { stake } = this;
-      if (stake?.withdrawal !== undefined) return Promise.reject(stake.withdrawal).then(undefined, onRejected as never);
+    then(this: RacePromise, onFulfilled: Callback, onRejected: Callback): Promise<unknown> {
+      const { entrant } = this;
+      if (entrant?.withdrawal !== undefined)
+        return Promise.reject(entrant.withdrawal).then(undefined, onRejected as never);
       // The built-in method reads `constructor`, and so adds the interest of this listener.
-      if (stake !== undefined && this.isLast) stake.interest -= 1;
+      if (entrant !== undefined && this.isLast) entrant.interest -= 1;
       this.isLast = false;
       const callbacks = inRace(this, onFulfilled, onRejected) ?? [onFulfilled, onRejected];
-      return contender(then.apply(this, callbacks as never), stake, true);
+      return racePromise(then.apply(this, callbacks as never), entrant, true);
     },
   },
   Promise.prototype,
 );
 
 /** Changes the promise in place. A wrapper would take more ticks, and so reorder the calls of earlier runs. */
-export function contender<T>(promise: Promise<T>, stake?: Stake, isLast = false): Promise<T> {
-  const changed = promise as Promise<T> & Contender;
-  changed.stake = stake;
+export function racePromise<T>(promise: Promise<T>, entrant?: RaceEntrant, isLast = false): Promise<T> {
+  const changed = promise as Promise<T> & RacePromise;
+  changed.entrant = entrant;
   changed.isLast = isLast;
   return Object.setPrototypeOf(changed, prototype);
 }
 
 /** Returns the wait behind a promise of `flow`, if there is one. */
-export const stakeOf = (promise: unknown): Stake | undefined =>
-  promise instanceof Promise && Object.getPrototypeOf(promise) === prototype ? (promise as Contender).stake : undefined;
+export const entrantOf = (promise: unknown): RaceEntrant | undefined =>
+  promise instanceof Promise && Object.getPrototypeOf(promise) === prototype
+    ? (promise as RacePromise).entrant
+    : undefined;
 
 /** Returns callbacks that also end the race, if these may be those of a race. */
-function inRace(promise: Contender, onFulfilled: Callback, onRejected: Callback): Callback[] | undefined {
+function inRace(promise: RacePromise, onFulfilled: Callback, onRejected: Callback): Callback[] | undefined {
   // The functions that resolve a promise have no name.
   if (typeof onFulfilled !== 'function' || typeof onRejected !== 'function' || onFulfilled.name !== '')
     return undefined;
@@ -79,10 +82,10 @@ function inRace(promise: Contender, onFulfilled: Callback, onRejected: Callback)
   race.endsOnRejection &&= race.onRejected === onRejected;
   race.contenders.push(promise);
   const win = (): void => {
-    for (const { stake } of race.contenders.splice(0)) {
-      if (stake === undefined || stake === promise.stake) continue;
-      stake.interest -= 2; // The race has read `constructor`, and called `then`.
-      stake.onLostRace();
+    for (const { entrant } of race.contenders.splice(0)) {
+      if (entrant === undefined || entrant === promise.entrant) continue;
+      entrant.interest -= 2; // The race has read `constructor`, and called `then`.
+      entrant.onLostRace();
     }
   };
   return [

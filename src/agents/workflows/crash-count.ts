@@ -1,5 +1,5 @@
 /**
- * Counts the processes that a run has lost, as far as it may be to blame. Pure: each owner reads the same from the journal.
+ * Counts the processes that a run may have ended. Pure: each owner reads the same from the journal.
  *
  * Nothing says which run has ended a process. So the first losses count without evidence, and make the run a suspect. A
  * suspect notes when its code or a step begins, and a further loss counts only after such a note.
@@ -15,13 +15,13 @@ import type { Entry } from './journal/commands.ts';
 export const waitNote = 'wait';
 /** The losses that count without a note. */
 const firstLosses = 2;
-/** A guilty run is replayed to find its undos. That may lose this many more processes. */
+/** A poison run is replayed to find its undos. That may lose this many more processes. */
 const replayLosses = 4;
 
 /** Entries that show that one call can get on. */
 const progress: ReadonlySet<string> = new Set(['done', 'failed', 'retrying', 'undone', 'notUndone']);
 /** Entries that show that the whole run can, or that give it a new chance. */
-const acquittals: ReadonlySet<string> = new Set(['failing', 'idle', 'cancel', 'pause', 'resume']);
+const resets: ReadonlySet<string> = new Set(['failing', 'idle', 'cancel', 'pause', 'resume']);
 
 export interface SuspectStep {
   readonly call: number;
@@ -29,14 +29,14 @@ export interface SuspectStep {
   readonly losses: number;
 }
 
-export class Blame {
+export class CrashCount {
   /** The last process ended while it ran the code between the steps. The beginning of the undoing does not change that. */
   isOnCode = false;
-  /** The run has failed because it was guilty. */
-  isConvicted = false;
+  /** The run has failed because it was poison. */
+  hasFailedAsPoison = false;
   /** Since the last progress. */
   #losses = 0;
-  /** The run is convicted, and no undo has begun yet. */
+  /** The run has failed as poison, and no undo has begun yet. */
   #isReplaying = false;
   readonly #suspects = new Map<number, SuspectStep>();
   /** What the current owner has noted: that its code runs, and which steps. */
@@ -52,7 +52,7 @@ export class Blame {
     return Math.max(this.#losses, this.step?.losses ?? 0);
   }
 
-  get isGuilty(): boolean {
+  get isPoison(): boolean {
     return this.losses >= usualMaxLosses;
   }
 
@@ -89,7 +89,7 @@ export class Blame {
     } else if (progress.has(kind) && call !== undefined) {
       this.#onProgress(call);
       if (kind === 'retrying' && call <= this.#reached[0]) this.#retried.add(call);
-    } else if (acquittals.has(kind)) this.#acquit(kind);
+    } else if (resets.has(kind)) this.#reset(kind);
   }
 
   #onBegan(call: number | undefined, name: string): void {
@@ -121,12 +121,12 @@ export class Blame {
     this.isOnCode = false;
   }
 
-  #acquit(kind: string): void {
-    const isVerdict = kind === 'failing' && this.isGuilty;
-    this.isConvicted ||= isVerdict;
-    this.#isReplaying = isVerdict;
-    this.isOnCode &&= isVerdict || kind === 'cancel';
-    this.#losses = isVerdict ? usualMaxLosses - replayLosses : 0;
+  #reset(kind: string): void {
+    const failsAsPoison = kind === 'failing' && this.isPoison;
+    this.hasFailedAsPoison ||= failsAsPoison;
+    this.#isReplaying = failsAsPoison;
+    this.isOnCode &&= failsAsPoison || kind === 'cancel';
+    this.#losses = failsAsPoison ? usualMaxLosses - replayLosses : 0;
     this.#suspects.clear();
     this.#reached = [-1, -1];
     this.#forgetNotes();

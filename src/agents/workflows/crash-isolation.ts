@@ -1,12 +1,12 @@
 /**
  * Finds out whether a run is what ends its processes. A suspect runs apart from other suspects, and writes the notes by
- * which `blame.ts` counts. The trial is over when the run makes progress, or only waits.
+ * which `crash-count.ts` counts. The isolation is over when the run makes progress, or only waits.
  */
 import { pause } from '../../base/runtime/clock.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import { isSuspect, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { Blame, waitNote } from './blame.ts';
+import { CrashCount, waitNote } from './crash-count.ts';
 import type { Entry } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { WideAbort } from './wide-abort.ts';
@@ -19,11 +19,11 @@ const lastChanceAfterMs = 10_000;
 
 type Tools = Pick<CoordinationTools, 'clock' | 'suspects'>;
 
-export class Trial {
-  readonly blame = new Blame();
+export class CrashIsolation {
+  readonly crashes = new CrashCount();
   readonly #tools: Tools;
   readonly #journal: OwnJournal;
-  /** Set from the beginning of a trial, which may wait for its turn, until its end. */
+  /** Set from the beginning of the isolation, which may wait for its turn, until its end. */
   #current: { readonly over: AbortController; turn?: Disposable } | undefined;
   /** This owner has noted a step or a wait since the code began. The journal may not show it yet. */
   #isPastCode = false;
@@ -38,11 +38,11 @@ export class Trial {
   }
 
   get #isSuspect(): boolean {
-    return isSuspect(this.blame.losses);
+    return isSuspect(this.crashes.losses);
   }
 
   onEntry(entry: Entry): void {
-    this.blame.onEntry(entry);
+    this.crashes.onEntry(entry);
     if (this.#current !== undefined && !this.#isSuspect && entry.kind !== 'began') this.end();
   }
 
@@ -55,7 +55,7 @@ export class Trial {
     const current: { readonly over: AbortController; turn?: Disposable } = { over: new AbortController() };
     const signal = firstOf(over, current.over.signal);
     const { clock, suspects } = this.#tools;
-    const { losses } = this.blame;
+    const { losses } = this.crashes;
     this.#current = current;
     try {
       if (losses >= usualMaxLosses - 1) await pause(clock, lastChanceAfterMs, signal);
@@ -69,15 +69,15 @@ export class Trial {
 
   /** Call it before each attempt of a step or an undo. The attempt must wait for a promise that it returns. */
   onAttempt(call: number, name: string, isUndo: boolean): Promise<void> | undefined {
-    const isOverdue = !isUndo && this.blame.isOverdue(call);
-    if (!(this.#isSuspect || isOverdue) || this.blame.isRunning(call)) return undefined;
+    const isOverdue = !isUndo && this.crashes.isOverdue(call);
+    if (!(this.#isSuspect || isOverdue) || this.crashes.isRunning(call)) return undefined;
     this.#isPastCode = true;
     return this.#journal.write({ kind: 'began', call, name });
   }
 
-  /** Notes that the code has survived, and that its steps cannot begin yet. They may still be to blame. */
+  /** Notes that the code has survived, and that its steps cannot begin yet. They may still be the cause. */
   onQueued(): void {
-    if (this.#isPastCode || !this.blame.isInCode) return;
+    if (this.#isPastCode || !this.crashes.isInCode) return;
     this.#isPastCode = true;
     void this.#journal.write({ kind: 'began', name: waitNote });
   }
@@ -90,7 +90,7 @@ export class Trial {
   }
 
   /** Notes that the run has survived, and waits for somebody else. */
-  acquit(): void {
+  onIdle(): void {
     if (this.isOn) void this.#journal.write({ kind: 'idle' });
     this.end();
   }
