@@ -32,6 +32,13 @@ const accepted: Readonly<Record<string, readonly string[]>> = {
     'quorate/conformance type:ProposalSubject',
   ],
   bfe389bf: [entries],
+  '40d65591': [
+    // A workflow gets its flow from the package, and passes it on.
+    '@Flow .replay',
+    // Only `durable` can make the argument of a `DurableRunner`.
+    '@Steps .answer',
+    '@Steps .isEarlierTurn',
+  ],
 };
 
 const today = { types: typesOf(root), names: new Set(await namesOf(root)) };
@@ -53,7 +60,7 @@ describe.each(releases)('%s', (release) => {
   });
 
   test('has no command, flag, variable, route, tool, exit code or metric that is gone today', () => {
-    expect(names.filter((name) => !today.names.has(currentName(name)))).toEqual([]);
+    expect(names.filter((name) => !today.names.has(name) && !today.names.has(currentName(name)))).toEqual([]);
   });
 
   test.each(known)('needs the exception for %s', (path) => {

@@ -1,6 +1,5 @@
 /** The conformance suites of each release pass on today's mesh, and today's suites take the subjects of each release. */
-import { renameSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import * as today from '../../src/conformance.ts';
@@ -44,22 +43,34 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
 /** Errors travel now, so another value takes their place among those that cannot. */
 const ofErrors: Edit = ['messaging-calls.ts', "[1, new Error('x')]", '[1, new WeakMap()]'];
 
+type Declaration = readonly [file: string, kind: 'class' | 'function', name: string];
+const inFirstLayout: readonly Declaration[] = [
+  ['errors.ts', 'class', 'QuorateError'],
+  ['errors.ts', 'function', 'isQuorateError'],
+  ['protocols/coordination/state-machines/define.ts', 'function', 'defineStateMachine'],
+];
+const publicNames: Readonly<Record<Release, readonly Declaration[]>> = {
+  d54ad5b0: inFirstLayout,
+  bfe389bf: inFirstLayout,
+  '40d65591': [
+    ['base/errors.ts', 'class', 'QuorateError'],
+    ['base/errors.ts', 'function', 'isQuorateError'],
+    ['base/thrown.ts', 'class', 'NonRetryableError'],
+    ['base/thrown.ts', 'function', 'isNonRetryable'],
+    ['protocols/coordination/primitives/state-machines/define.ts', 'function', 'defineStateMachine'],
+  ],
+};
+
 /** Loads the suites of a release. The public names that they import from its other files are today's. */
 async function suitesOf(release: Release): Promise<Suites> {
   const sources = sourcesOf(release, 'src', 'package.json');
   afterAll(() => sources[Symbol.dispose]());
   for (const one of [...tooLarge[release], ...(release === 'bfe389bf' ? [ofErrors] : [])])
     edit(join(sources.folder, 'src/conformance'), one);
-  for (const [path, names] of [
-    [release === '40d65591' ? 'src/base/errors.ts' : 'src/errors.ts', 'QuorateError, isQuorateError'],
-    [
-      `src/protocols/coordination/${release === '40d65591' ? 'primitives/' : ''}state-machines/define.ts`,
-      'defineStateMachine',
-    ],
-  ] as const) {
-    const [file, index] = [join(sources.folder, path), pathToFileURL(join(root, 'src/index.ts'))];
-    renameSync(file, `${file}.released.ts`);
-    writeFileSync(file, `export * from './${basename(file)}.released.ts';\nexport { ${names} } from '${index}';\n`);
+  const index = pathToFileURL(join(root, 'src/index.ts'));
+  for (const [file, kind, name] of publicNames[release]) {
+    const ours = `import { ${name} } from '${index}';\nexport { ${name} };\n${kind} released${name}`;
+    edit(join(sources.folder, 'src'), [file, `export ${kind} ${name}`, ours]);
   }
   return import(pathToFileURL(join(sources.folder, 'src/conformance.ts')).href);
 }
