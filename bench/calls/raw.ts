@@ -34,7 +34,7 @@ const node = await createLibp2p({
 
 /** Length-prefixed frames in both directions. The frames of one tick are sent in one write, as in Quorate. */
 function framed(stream: Stream, onFrame: (frame: Uint8Array) => void): (frame: Uint8Array) => void {
-  (stream as MuxedStream).muxer.letIn(new Allowance(realClock, 1, 1));
+  (stream as MuxedStream).muxer.admit(new Allowance(realClock, 1, 1));
   const parser = new FrameParser(1_000_000, onFrame);
   stream.addEventListener('message', ({ data }) => {
     for (const chunk of data instanceof Uint8Array ? [data] : data) parser.push(chunk);

@@ -6,7 +6,15 @@
  */
 import * as Y from 'yjs';
 import { maxDepth, Refusal } from './limits.ts';
-import { type DeleteSet, endOf, type News, nestedTooDeep, originOf, referencesOf, type Struct } from './read-update.ts';
+import {
+  type DeleteSet,
+  endOf,
+  type NewChanges,
+  nestedTooDeep,
+  originOf,
+  referencesOf,
+  type Struct,
+} from './read-update.ts';
 
 type SharedType = Y.AbstractType<unknown>;
 
@@ -19,25 +27,27 @@ interface List {
 /** The parent is deleted and collected, so Yjs drops the item. */
 const gone = undefined;
 
-/** Throws a `Refusal`. Returns the news with the deletes that they imply. All that they refer to must be present. */
-export function checkStructure(doc: Y.Doc, news: News): News {
-  const layout = new Layout(doc, news);
-  for (const client of news.runs.keys()) layout.placeAll(client);
+/** Throws a `Refusal`. Returns the changes with the deletes that they imply. All that they refer to must be present. */
+export function checkStructure(doc: Y.Doc, changes: NewChanges): NewChanges {
+  const layout = new Layout(doc, changes);
+  for (const client of changes.runs.keys()) layout.placeAll(client);
   const { overwritten } = layout;
-  return overwritten.clients.size === 0 ? news : { ...news, deletes: Y.mergeDeleteSets([news.deletes, overwritten]) };
+  return overwritten.clients.size === 0
+    ? changes
+    : { ...changes, deletes: Y.mergeDeleteSets([changes.deletes, overwritten]) };
 }
 
 class Layout {
   /** A key has one value. Yjs would leave the earlier ones of a longer item alive, and later fail to collect them. */
   readonly overwritten: DeleteSet = Y.createDeleteSet();
   readonly #doc: Y.Doc;
-  readonly #runs: News['runs'];
+  readonly #runs: NewChanges['runs'];
   /** For each client, the lists of the new structs that are placed so far. */
   readonly #lists = new Map<number, (List | typeof gone)[]>();
   /** The depths of the new types. */
   readonly #depths = new Map<List['parent'], number>();
 
-  constructor(doc: Y.Doc, { runs }: News) {
+  constructor(doc: Y.Doc, { runs }: NewChanges) {
     this.#doc = doc;
     this.#runs = runs;
     for (const client of runs.keys()) this.#lists.set(client, []);

@@ -4,7 +4,7 @@
  */
 import * as Y from 'yjs';
 import { bytesOf, maxDepth } from './limits.ts';
-import { type DeleteSet, endOf, type News, nestedTooDeep, type Struct } from './read-update.ts';
+import { type DeleteSet, endOf, type NewChanges, nestedTooDeep, type Struct } from './read-update.ts';
 
 export class DocumentSize {
   readonly #doc: Y.Doc;
@@ -58,8 +58,8 @@ export class DocumentSize {
   }
 }
 
-/** Returns by how much the news would change the size. Throws a `Refusal` for a value that is nested too deep. */
-export function growthBy(doc: Y.Doc, { runs, deletes }: News): number {
+/** Returns by how much the changes would change the size. Throws a `Refusal` for a value that is nested too deep. */
+export function growthBy(doc: Y.Doc, { runs, deletes }: NewChanges): number {
   let bytes = 0;
   for (const [client, { from, structs }] of runs) {
     bytes += structs.length * bytesOf.item + (from === 0 ? bytesOf.writer : 0);

@@ -10,7 +10,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { checkStructure } from './check-structure.ts';
 import { DocumentSize, growthBy } from './document-size.ts';
 import { maxWaiting, Refusal } from './limits.ts';
-import { type News, readUpdate, writeUpdate } from './read-update.ts';
+import { type NewChanges, readUpdate, writeUpdate } from './read-update.ts';
 
 export type Outcome =
   | { readonly status: 'applied' }
@@ -116,9 +116,9 @@ export class GuardedDocument {
     try {
       const read = readUpdate(this.doc, update, isStored ? Number.POSITIVE_INFINITY : this.maxBytes);
       if ('needs' in read) return read;
-      const news = checkStructure(this.doc, read);
-      if (!isStored) this.#checkRoom(news);
-      checked = writeUpdate(news);
+      const changes = checkStructure(this.doc, read);
+      if (!isStored) this.#checkSize(changes);
+      checked = writeUpdate(changes);
     } catch (error) {
       if (error instanceof Refusal) return { status: error.status, reason: error.message };
       return { status: 'malformed', reason: `it cannot be decoded: ${messageOf(error)}` };
@@ -132,10 +132,10 @@ export class GuardedDocument {
     return applied;
   }
 
-  #checkRoom(news: News): void {
-    const growth = growthBy(this.doc, news);
+  #checkSize(changes: NewChanges): void {
+    const growth = growthBy(this.doc, changes);
     // Deleting is the way back under the limit, although a small delete splits an item, and so adds to the size.
-    const limit = news.runs.size === 0 ? 2 * this.maxBytes : this.maxBytes;
+    const limit = changes.runs.size === 0 ? 2 * this.maxBytes : this.maxBytes;
     if (growth <= 0 || this.bytes + growth <= limit) return;
     this.#size.recount();
     if (this.bytes + growth <= limit) return;

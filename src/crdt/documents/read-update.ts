@@ -13,7 +13,7 @@ export interface Run {
   readonly structs: Struct[];
 }
 
-export interface News {
+export interface NewChanges {
   readonly runs: ReadonlyMap<number, Run>;
   /** Sorted, and without overlaps. */
   readonly deletes: DeleteSet;
@@ -32,7 +32,7 @@ export const originOf = (item: Y.Item, from: number): Y.ID | null =>
  * Returns what is new in `update`, or else the last change of each client that must arrive first.
  * Throws for an update that is malformed, or that has more parts than a document of `maxBytes`.
  */
-export function readUpdate(doc: Y.Doc, update: Uint8Array, maxBytes: number): News | { readonly needs: Y.ID[] } {
+export function readUpdate(doc: Y.Doc, update: Uint8Array, maxBytes: number): NewChanges | { readonly needs: Y.ID[] } {
   const { structs, ds } = decode(update, maxBytes);
   const runs = new Map<number, Run>();
   const needs = new Map<number, number>();
@@ -87,7 +87,7 @@ function checkRange(client: number, clock: number, length: number): void {
 }
 
 /** Yjs reads some malformed bytes differently when it applies them. So it gets these, which hold what was checked. */
-export function writeUpdate({ runs, deletes }: News): Uint8Array {
+export function writeUpdate({ runs, deletes }: NewChanges): Uint8Array {
   const encoder = new Y.UpdateEncoderV1();
   const write = (...numbers: number[]): void => {
     for (const number of numbers) encoding.writeVarUint(encoder.restEncoder, number);

@@ -27,7 +27,7 @@ const defaultRates: PaceRates = {
 /** The changes processed in one turn of the event loop. They take a few milliseconds. */
 const slice = 1_000;
 /** How often to check whether an author with pending keys has allowance again. */
-const turnMs = 50;
+const pollMs = 50;
 /** When this many authors are tracked, those with a full allowance are dropped. */
 const maxIdle = 1_024;
 
@@ -40,15 +40,15 @@ export interface PaceRates {
 interface Author {
   readonly allowance: TokenBucket;
   readonly waiting: Set<string>;
-  /** `afford` refused this author. Call `look` once its allowance is no longer negative, even without pending keys. */
-  isOwing: boolean;
+  /** `afford` refused this author. Call `process` once its allowance is no longer negative, even without pending keys. */
+  isInDebt: boolean;
   /** Resolves when no key is pending. Created on demand. */
   caughtUp: PromiseWithResolvers<void> | undefined;
 }
 
 export class EntryPace {
   readonly #clock: Clock;
-  readonly #look: (author: NodeId, keys: readonly string[]) => void;
+  readonly #process: (author: NodeId, keys: readonly string[]) => void;
   readonly #rates: PaceRates;
   readonly #authors = new Map<NodeId, Author>();
   /** Fires when pending keys may be processed. */
@@ -60,15 +60,15 @@ export class EntryPace {
   constructor(clock: Clock, look: (author: NodeId, keys: readonly string[]) => void, rates: PaceRates = defaultRates) {
     this.#rates = rates;
     this.#clock = clock;
-    this.#look = look;
+    this.#process = look;
     this.#alarm = new Alarm(clock, () => this.#turn());
   }
 
   /**
-   * Returns the changed keys that may be processed now. The rest become pending, unless `isMoot` finds that there is
+   * Returns the changed keys that may be processed now. The rest become pending, unless `isObsolete` finds that there is
    * nothing left to process. That keeps an author from exhausting memory by setting and deleting keys.
    */
-  admit(id: NodeId, keys: readonly string[], isMoot: (key: string) => boolean = () => false): readonly string[] {
+  admit(id: NodeId, keys: readonly string[], isObsolete: (key: string) => boolean = () => false): readonly string[] {
     const now = this.#clock.now();
     const author = this.#author(id, now);
     const room = Math.max(0, Math.floor(author.allowance.level(now)) - author.waiting.size);
@@ -76,7 +76,7 @@ export class EntryPace {
     const admitted = author.waiting.size > 0 ? [] : keys.slice(0, Math.min(room, slice));
     author.allowance.spend(admitted.length, now);
     for (const key of keys.slice(admitted.length)) {
-      if (isMoot(key)) author.waiting.delete(key);
+      if (isObsolete(key)) author.waiting.delete(key);
       else author.waiting.add(key);
     }
     this.#plan(author, now);
@@ -107,10 +107,10 @@ export class EntryPace {
   afford(id: NodeId, changes: number): boolean {
     const now = this.#clock.now();
     const author = this.#author(id, now);
-    author.isOwing = author.allowance.level(now) < 0;
-    if (author.isOwing) this.#plan(author, now);
+    author.isInDebt = author.allowance.level(now) < 0;
+    if (author.isInDebt) this.#plan(author, now);
     else author.allowance.spend(changes, now);
-    return !author.isOwing;
+    return !author.isInDebt;
   }
 
   /** Drops the author's pending keys. Its debt is kept, so that it cannot clear the debt by leaving. */
@@ -133,7 +133,7 @@ export class EntryPace {
       if (this.#authors.size >= maxIdle) this.#dropIdle(now);
       const { perSecond: rate, burst: capacity } = this.#rates;
       const allowance = new TokenBucket({ rate, capacity, tokens: capacity, now });
-      author = { allowance, waiting: new Set(), isOwing: false, caughtUp: undefined };
+      author = { allowance, waiting: new Set(), isInDebt: false, caughtUp: undefined };
       this.#authors.set(id, author);
     }
     return author;
@@ -142,7 +142,7 @@ export class EntryPace {
   /** Drops idle authors whose allowance is full again. */
   #dropIdle(now: number): void {
     for (const [id, author] of this.#authors) {
-      if (author.waiting.size === 0 && !author.isOwing && author.allowance.isFull(now)) this.#authors.delete(id);
+      if (author.waiting.size === 0 && !author.isInDebt && author.allowance.isFull(now)) this.#authors.delete(id);
     }
   }
 
@@ -152,7 +152,7 @@ export class EntryPace {
       author.caughtUp?.resolve();
       author.caughtUp = undefined;
     }
-    if (author.waiting.size > 0 || author.isOwing) this.#alarm.setBy(isDue(author, now) ? now : now + turnMs);
+    if (author.waiting.size > 0 || author.isInDebt) this.#alarm.setBy(isDue(author, now) ? now : now + pollMs);
   }
 
   #turn(): void {
@@ -162,24 +162,24 @@ export class EntryPace {
       // Move the author to the end, so that other authors do not wait for its whole backlog.
       this.#authors.delete(id);
       this.#authors.set(id, author);
-      this.#lookAt(id, author, now);
+      this.#processAuthor(id, author, now);
       break;
     }
     for (const author of this.#authors.values()) this.#plan(author, now);
   }
 
-  #lookAt(id: NodeId, author: Author, now: number): void {
+  #processAuthor(id: NodeId, author: Author, now: number): void {
     const { allowance, waiting } = author;
-    if (allowance.level(now) >= 0) author.isOwing = false;
+    if (allowance.level(now) >= 0) author.isInDebt = false;
     const keys = [...waiting.values().take(Math.min(Math.ceil(allowance.level(now)), slice))];
     for (const key of keys) waiting.delete(key);
     allowance.spend(keys.length, now);
-    this.#look(id, keys);
+    this.#process(id, keys);
   }
 }
 
 /** Returns whether the author has pending work and the allowance for it. */
-function isDue({ allowance, waiting, isOwing }: Author, now: number): boolean {
+function isDue({ allowance, waiting, isInDebt }: Author, now: number): boolean {
   const level = allowance.level(now);
-  return (waiting.size > 0 && level > 0) || (isOwing && level >= 0);
+  return (waiting.size > 0 && level > 0) || (isInDebt && level >= 0);
 }

@@ -242,8 +242,8 @@ export class FeedReceiver {
     // A long proof costs as much as a large snapshot, so verify it only if it would change something.
     if (bytes.length > this.#limits.maxDeltaBytes) {
       const { id } = this.#parts.keys.get(accusedKey(bytes));
-      const moot = id === this.#ownKey.id ? undefined : this.#replicas.whyMoot(id, now);
-      if (moot !== undefined) return mootProof(moot, id);
+      const ineffective = id === this.#ownKey.id ? undefined : this.#replicas.whyIneffective(id, now);
+      if (ineffective !== undefined) return ineffectiveProof(ineffective, id);
     }
     const proof = verifyProof(bytes, this.#parts.mesh, this.#parts.keys, this.#limits);
     if (typeof proof === 'string') return invalid(`proof: ${proof}`);
@@ -255,7 +255,7 @@ export class FeedReceiver {
     if (this.#policy.allowed?.(author) === false)
       return { verdict: 'ignore', outcome: 'refused', reason: 'not allowed', author };
     const done = this.#quarantine(proof.author, proof.misbehaviour, new Uint8Array(bytes), 'proof received', now);
-    return done === 'done' ? { verdict: 'accept', outcome: 'proof', author } : mootProof(done, author);
+    return done === 'done' ? { verdict: 'accept', outcome: 'proof', author } : ineffectiveProof(done, author);
   }
 
   #quarantine(
@@ -277,7 +277,7 @@ function invalid(reason: string): Received {
   return { verdict: 'reject', outcome: 'invalid', reason };
 }
 
-function mootProof(why: 'known' | 'stranger', author: NodeId): Received {
+function ineffectiveProof(why: 'known' | 'stranger', author: NodeId): Received {
   if (why === 'known') return { verdict: 'ignore', outcome: 'duplicate', author };
   return { verdict: 'ignore', outcome: 'refused', reason: 'proof against a stranger', author };
 }

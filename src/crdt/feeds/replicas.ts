@@ -229,8 +229,8 @@ export class Replicas {
    * because keys are free to create. If this node later accepts such an author's feeds, a peer resends the proof.
    */
   quarantine(key: AuthorKey, proof: Uint8Array | undefined, now: number): readonly FeedChange[] | 'known' | 'stranger' {
-    const moot = this.whyMoot(key.id, now);
-    if (moot !== undefined) return moot;
+    const ineffective = this.whyIneffective(key.id, now);
+    if (ineffective !== undefined) return ineffective;
     const author = this.#authors.get(key.id) as Author;
     const changes = [...author.feeds.keys()].flatMap((store) => this.#drop(author, store));
     this.#authors.delete(key.id);
@@ -241,7 +241,7 @@ export class Replicas {
   }
 
   /** Returns why a proof against the author would change nothing, or undefined if it would have an effect. */
-  whyMoot(id: NodeId, now: number): 'known' | 'stranger' | undefined {
+  whyIneffective(id: NodeId, now: number): 'known' | 'stranger' | undefined {
     this.#endQuarantines(now);
     if (this.#quarantines.has(id)) return 'known';
     return this.#authors.has(id) ? undefined : 'stranger';

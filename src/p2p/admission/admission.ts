@@ -14,7 +14,7 @@ import {
   type HelloFrame,
   type Refusal,
   type RefusalCode,
-  type Rival,
+  type Sibling,
   wrongKey,
 } from './handshake.ts';
 
@@ -30,12 +30,12 @@ export interface AdmissionPort {
   readonly isInbound?: boolean;
   /** Checks what the peer's hello does not tell. Returns undefined if there is no need. Never rejects. */
   check?(theirs: Hello): Promise<Refusal | undefined> | undefined;
-  /** Returns the rival: another connection with the same peer id, if any. Called when the peer's hello arrives. */
-  rival(): Rival | undefined;
-  /** Pings the rival, and resolves to true if it answers in time. Never rejects. */
-  probeRival(): Promise<boolean>;
-  /** Drops the rival, which did not answer. */
-  dropRival(): void;
+  /** Returns the sibling: another connection with the same peer id, if any. Called when the peer's hello arrives. */
+  sibling(): Sibling | undefined;
+  /** Pings the sibling, and resolves to true if it answers in time. Never rejects. */
+  probeSibling(): Promise<boolean>;
+  /** Drops the sibling, which did not answer. */
+  dropSibling(): void;
   onAdmitted(theirs: Hello): void;
   onRefused(code: RefusalCode, detail: string, by: 'us' | 'them'): void;
   /** The peer is about to close on purpose. */
@@ -49,8 +49,8 @@ export class Admission {
   readonly #port: AdmissionPort;
   #theirs: Hello | undefined;
   #isKeyProved: boolean;
-  #hasGreeted = false;
-  #hasHeardHello = false;
+  #hasSentHello = false;
+  #hasReceivedHello = false;
   #isLost = false;
   #accepted = false;
   #acceptedByPeer = false;
@@ -102,13 +102,13 @@ export class Admission {
   start(): void {
     const { proof } = this.#mine;
     if (!this.#isKeyProved && proof !== undefined) this.#port.send({ type: 'proof', proof });
-    else if (this.#port.isInbound !== true || this.#port.denial() === undefined) this.#greet();
+    else if (this.#port.isInbound !== true || this.#port.denial() === undefined) this.#sendHello();
   }
 
   /** Sends the hello, once, or refuses a peer that is denied. */
-  #greet(): void {
-    if (this.#hasGreeted || this.#state !== 'greeting') return;
-    this.#hasGreeted = true;
+  #sendHello(): void {
+    if (this.#hasSentHello || this.#state !== 'greeting') return;
+    this.#hasSentHello = true;
     const refusal = denied(this.#port.denial());
     if (refusal === undefined) this.#port.send({ type: 'hello', hello: this.#mine });
     else this.#follow(refusal);
@@ -121,7 +121,7 @@ export class Admission {
       return;
     }
     this.#isKeyProved = true;
-    this.#greet();
+    this.#sendHello();
   }
 
   /** Handles one decoded frame. `undefined` stands for bytes that are not a valid frame. */
@@ -159,11 +159,11 @@ export class Admission {
   }
 
   #onHello(theirs: Hello): void {
-    if (this.#hasHeardHello) {
+    if (this.#hasReceivedHello) {
       this.#port.onViolation('a second hello');
       return;
     }
-    this.#hasHeardHello = true;
+    this.#hasReceivedHello = true;
     // If the connection has proved the key, the check may know why the proof is missing. Otherwise `#answer` refuses.
     const proof = theirs.proof ?? (this.#port.isKeyProved === true ? this.#port.proof : undefined);
     this.#onProof(proof);
@@ -174,15 +174,15 @@ export class Admission {
     else void checked.then((refusal) => (refusal === undefined ? this.#answer(theirs) : this.refuse(refusal)));
   }
 
-  /** Until now the connection was no rival to others, as if the hello were still on its way. */
+  /** Until now the connection was no sibling to others, as if the hello were still on its way. */
   #answer(theirs: Hello): void {
     if (this.settled || this.#isLost) return;
     this.#theirs = theirs;
-    this.#follow(this.#decide(theirs, this.#port.rival()));
+    this.#follow(this.#decide(theirs, this.#port.sibling()));
   }
 
-  #decide(theirs: Hello, rival: Rival | undefined): Decision {
-    return decide({ mine: this.#mine, theirs, proof: this.#port.proof, denial: this.#port.denial(), rival });
+  #decide(theirs: Hello, sibling: Sibling | undefined): Decision {
+    return decide({ mine: this.#mine, theirs, proof: this.#port.proof, denial: this.#port.denial(), sibling });
   }
 
   #follow(decision: Decision): void {
@@ -197,11 +197,11 @@ export class Admission {
         this.#refused(decision.code, decision.detail, 'us');
         return;
       case 'probe':
-        void this.#port.probeRival().then((answers) => {
+        void this.#port.probeSibling().then((answers) => {
           if (this.settled || this.#isLost) return;
           if (answers) this.#follow(decision.otherwise);
           else {
-            this.#port.dropRival();
+            this.#port.dropSibling();
             this.#follow({ type: 'admit' });
           }
         });

@@ -145,11 +145,11 @@ export interface Refusal {
 }
 
 /** Another connection with the same peer id whose hello is known. */
-export interface Rival {
+export interface Sibling {
   readonly instance: Uint8Array;
   readonly admitted: boolean;
   /** Which connection to keep if both lead to the same instance. Both sides must agree. */
-  readonly preferred: 'rival' | 'this' | 'neither';
+  readonly preferred: 'sibling' | 'this' | 'neither';
 }
 
 export interface DecisionInput {
@@ -157,14 +157,14 @@ export interface DecisionInput {
   readonly theirs: Hello;
   /** Why this peer is not allowed, or undefined if it is allowed. */
   readonly denial: string | undefined;
-  readonly rival: Rival | undefined;
+  readonly sibling: Sibling | undefined;
   /** The proof expected from a peer that has this node's network key. Undefined if this node has no key. */
   readonly proof: Uint8Array | undefined;
 }
 
-/** Decides on the peer's hello. The result is deterministic, and symmetric except for `denial` and `rival`. */
+/** Decides on the peer's hello. The result is deterministic, and symmetric except for `denial` and `sibling`. */
 export function decide(input: DecisionInput): Decision {
-  const { mine, theirs, rival, proof } = input;
+  const { mine, theirs, sibling, proof } = input;
   const refusal = wrongKey(proof, theirs.proof) ?? denied(input.denial);
   if (refusal !== undefined) return refusal;
   if (mine.mesh !== theirs.mesh) {
@@ -174,7 +174,7 @@ export function decide(input: DecisionInput): Decision {
     const detail = `this node (quorate ${mine.version}) speaks wire versions ${mine.wireMin} to ${mine.wireMax}, the other (quorate ${theirs.version}) ${theirs.wireMin} to ${theirs.wireMax}`;
     return { type: 'refuse', code: 'WRONG_VERSION', detail };
   }
-  return rival === undefined ? { type: 'admit' } : decideBesideRival(theirs, rival);
+  return sibling === undefined ? { type: 'admit' } : decideBesideSibling(theirs, sibling);
 }
 
 /** Returns the refusal for a peer whose proof is not the expected one. It comes first, as other refusals say more. */
@@ -195,14 +195,14 @@ function isSameProof(proof: Uint8Array, theirs: Uint8Array | undefined): boolean
   );
 }
 
-function decideBesideRival(theirs: Hello, rival: Rival): Decision {
-  if (!sameBytes(rival.instance, theirs.instance)) {
-    return rival.admitted ? { type: 'probe', otherwise: identityInUse } : { type: 'admit' };
+function decideBesideSibling(theirs: Hello, sibling: Sibling): Decision {
+  if (!sameBytes(sibling.instance, theirs.instance)) {
+    return sibling.admitted ? { type: 'probe', otherwise: identityInUse } : { type: 'admit' };
   }
   // Both ends keep the connection that the lower node id dialled. Otherwise each might refuse a different one.
-  if (rival.preferred === 'this') return { type: 'admit' };
-  if (rival.admitted) return { type: 'probe', otherwise: duplicate };
-  return rival.preferred === 'rival' ? duplicate : { type: 'admit' };
+  if (sibling.preferred === 'this') return { type: 'admit' };
+  if (sibling.admitted) return { type: 'probe', otherwise: duplicate };
+  return sibling.preferred === 'sibling' ? duplicate : { type: 'admit' };
 }
 
 const identityInUse: Refusal = {

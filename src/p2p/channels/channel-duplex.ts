@@ -108,21 +108,27 @@ class Inbox {
   }
 }
 
-export interface Conversation<Said, Heard> {
+export interface MessageExchange<Said, Heard> {
   /** The messages that this side sends. Producing one may wait for a message from the peer. */
-  readonly speak: AsyncIterable<Said>;
+  readonly outgoing: AsyncIterable<Said>;
   encode(message: Said): Uint8Array;
   /** Throws for a frame that is not a valid message. */
   decode(frame: Uint8Array): Heard;
   /** Consumes the peer's messages, and returns after the last expected one. Later frames are dropped. */
-  hear(messages: AsyncIterable<Heard>): Promise<void>;
+  receive(messages: AsyncIterable<Heard>): Promise<void>;
 }
 
 /**
  * Exchanges messages over a channel until both sides are done. Rejects if sending or receiving fails, or if the channel
  * ends early. The caller must close or abort the channel.
  */
-export async function converse<Said, Heard>(channel: Channel, parts: Conversation<Said, Heard>): Promise<void> {
+export async function exchangeMessages<Said, Heard>(
+  channel: Channel,
+  parts: MessageExchange<Said, Heard>,
+): Promise<void> {
   const { source, sink } = channelDuplex(channel);
-  await Promise.all([pipe(parts.speak, mapping(parts.encode), sink), pipe(source, mapping(parts.decode), parts.hear)]);
+  await Promise.all([
+    pipe(parts.outgoing, mapping(parts.encode), sink),
+    pipe(source, mapping(parts.decode), parts.receive),
+  ]);
 }

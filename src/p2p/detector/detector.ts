@@ -38,7 +38,7 @@ import {
   extendedTimeoutMs,
   linkSubject,
   newWatch,
-  nextTurn,
+  nextProbeAt,
   redialAt,
   type Subject,
   silenceLimitMs,
@@ -118,7 +118,7 @@ export class FailureDetector {
   }
 
   /** Returns whether a `heard` input for `peer` would change its status. Drivers skip the input for a busy peer. */
-  hearingIsNews(peer: NodeId): boolean {
+  needsHeartbeat(peer: NodeId): boolean {
     const watch = this.#watches.get(peer);
     return watch !== undefined && (watch.silentSince !== undefined || watch.status !== 'ok');
   }
@@ -195,7 +195,7 @@ export class FailureDetector {
     watch.linked = true;
     watch.everLinked = true;
     watch.dialling = false;
-    watch.nextAt = nextTurn(watch.subject, this.#now);
+    watch.nextAt = nextProbeAt(watch.subject, this.#now);
     this.#heard(peer);
     watch.proven = false;
   }
@@ -262,7 +262,7 @@ export class FailureDetector {
     const watch = this.#watches.get(peer);
     if (watch === undefined) return;
     const { misses, status } = watch;
-    this.#absolve(watch);
+    this.#clearSuspicion(watch);
     // The peer is alive, but this connection to it is still silent.
     if (watch.linked) watch.misses = misses;
     // Extend the timeout only if this node wrongly suspected the peer, not if only other nodes accused it.
@@ -343,25 +343,25 @@ export class FailureDetector {
     watch.heardAt = this.#now;
     watch.mutedSince = undefined;
     watch.proven = true;
-    const isNews = this.hearingIsNews(peer);
-    if (isNews) {
-      this.#absolve(watch);
+    const isNeeded = this.needsHeartbeat(peer);
+    if (isNeeded) {
+      this.#clearSuspicion(watch);
       watch.refutations = 0;
     }
     if (!watch.linked) return;
     if (!watch.named) watch.nextAt = this.#now + quietMs;
-    else if (isNews) watch.nextAt = nextTurn(watch.subject, this.#now);
+    else if (isNeeded) watch.nextAt = nextProbeAt(watch.subject, this.#now);
   }
 
   /** Retracts any suspicion or accusation of the node, and resets its silence. */
-  #absolve(watch: Watch): void {
+  #clearSuspicion(watch: Watch): void {
     const peer = watch.subject.id;
     if (watch.status !== 'ok') this.#emit({ type: 'suspect', peer, on: false });
-    if (watch.standing) {
+    if (watch.isAccused) {
       countFlap(watch, this.#now);
       this.#emit({ type: 'retract', peer });
     }
-    watch.standing = false;
+    watch.isAccused = false;
     watch.status = 'ok';
     if (watch.misses > 0) this.#probes.forget(peer);
     clearSilence(watch);
@@ -398,7 +398,7 @@ export class FailureDetector {
   #accuse(watch: Watch, evidence: Evidence, detail: string): void {
     this.#suspect(watch);
     watch.status = 'accused';
-    watch.standing = true;
+    watch.isAccused = true;
     this.#emit({ type: 'accuse', peer: watch.subject.id, evidence, detail });
   }
 

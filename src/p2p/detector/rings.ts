@@ -22,16 +22,16 @@ import type { NodeId } from '../../base/identity/node-id.ts';
  */
 export const ringCount = 5;
 
-interface Place {
+interface RingPosition {
   readonly id: NodeId;
   /** Position on each ring: the first 64 bits of SHA-256(ring, id). */
   readonly at: readonly bigint[];
 }
 
 export class Rings {
-  readonly #places = new Map<NodeId, Place>();
+  readonly #positions = new Map<NodeId, RingPosition>();
   #version = 0;
-  readonly #rings: readonly Place[][] = Array.from({ length: ringCount }, () => []);
+  readonly #rings: readonly RingPosition[][] = Array.from({ length: ringCount }, () => []);
 
   /** Increases whenever the set of members changes. */
   get version(): number {
@@ -39,39 +39,39 @@ export class Rings {
   }
 
   get size(): number {
-    return this.#places.size;
+    return this.#positions.size;
   }
 
   has(id: NodeId): boolean {
-    return this.#places.has(id);
+    return this.#positions.has(id);
   }
 
   /** Adds a member. Returns false if it was already a member. */
   add(id: NodeId): boolean {
-    if (this.#places.has(id)) return false;
-    const place = placeOf(id);
-    this.#places.set(id, place);
+    if (this.#positions.has(id)) return false;
+    const position = positionOf(id);
+    this.#positions.set(id, position);
     this.#version += 1;
-    for (const [ring, order] of this.#rings.entries()) order.splice(indexIn(order, ring, place), 0, place);
+    for (const [ring, order] of this.#rings.entries()) order.splice(indexIn(order, ring, position), 0, position);
     return true;
   }
 
   /** Removes a member. Returns false if it was not a member. */
   remove(id: NodeId): boolean {
-    const place = this.#places.get(id);
-    if (place === undefined) return false;
-    this.#places.delete(id);
+    const position = this.#positions.get(id);
+    if (position === undefined) return false;
+    this.#positions.delete(id);
     this.#version += 1;
-    for (const [ring, order] of this.#rings.entries()) order.splice(indexIn(order, ring, place), 1);
+    for (const [ring, order] of this.#rings.entries()) order.splice(indexIn(order, ring, position), 1);
     return true;
   }
 
   /** Returns the members that watch `id`. `id` need not be a member. */
   observersOf(id: NodeId): NodeId[] {
-    const place = this.#places.get(id) ?? placeOf(id);
+    const position = this.#positions.get(id) ?? positionOf(id);
     const observers: NodeId[] = [];
     for (let ring = 0; ring < ringCount; ring++) {
-      const observer = this.#predecessor(ring, place, observers);
+      const observer = this.#predecessor(ring, position, observers);
       if (observer === undefined) break;
       observers.push(observer);
     }
@@ -81,13 +81,13 @@ export class Rings {
   /** Returns the nodes that `id` watches: the members that have it among their observers. `id` need not be a member. */
   subjectsOf(id: NodeId): NodeId[] {
     const added = this.add(id);
-    const place = this.#places.get(id) as Place;
+    const position = this.#positions.get(id) as RingPosition;
     const candidates = new Set<NodeId>();
     for (const [ring, order] of this.#rings.entries()) {
-      const index = indexIn(order, ring, place);
+      const index = indexIn(order, ring, position);
       // At most K - 1 nearer predecessors can be taken by other rings, so an observer is never further off.
       for (let step = 1; step <= Math.min(ringCount, order.length - 1); step++) {
-        candidates.add((order[(index + step) % order.length] as Place).id);
+        candidates.add((order[(index + step) % order.length] as RingPosition).id);
       }
     }
     const subjects = [...candidates].filter((candidate) => this.observersOf(candidate).includes(id));
@@ -95,44 +95,44 @@ export class Rings {
     return subjects.sort();
   }
 
-  /** Returns the nearest member before `place` on a ring, skipping `place` itself and the members in `taken`. */
-  #predecessor(ring: number, place: Place, taken: readonly NodeId[]): NodeId | undefined {
-    const order = this.#rings[ring] as Place[];
-    const start = indexIn(order, ring, place);
+  /** Returns the nearest member before `position` on a ring, skipping `position` itself and the members in `taken`. */
+  #predecessor(ring: number, position: RingPosition, taken: readonly NodeId[]): NodeId | undefined {
+    const order = this.#rings[ring] as RingPosition[];
+    const start = indexIn(order, ring, position);
     for (let step = 1; step <= order.length; step++) {
-      const { id } = order[(start - step + 2 * order.length) % order.length] as Place;
-      if (id !== place.id && !taken.includes(id)) return id;
+      const { id } = order[(start - step + 2 * order.length) % order.length] as RingPosition;
+      if (id !== position.id && !taken.includes(id)) return id;
     }
     return undefined;
   }
 }
 
 /** A cache of node hashes, shared by all rings in the process. */
-const places = new Map<NodeId, Place>();
-const maxPlaces = 65_536;
+const places = new Map<NodeId, RingPosition>();
+const maxPositions = 65_536;
 
-function placeOf(id: NodeId): Place {
+function positionOf(id: NodeId): RingPosition {
   const known = places.get(id);
   if (known !== undefined) return known;
   const at = Array.from({ length: ringCount }, (_, ring) =>
     createHash('sha256').update(Uint8Array.of(ring)).update(id).digest().readBigUInt64BE(0),
   );
-  const place = { id, at };
-  if (places.size >= maxPlaces) places.clear();
-  places.set(id, place);
-  return place;
+  const position = { id, at };
+  if (places.size >= maxPositions) places.clear();
+  places.set(id, position);
+  return position;
 }
 
-/** Returns the index that `place` has, or would have, on a ring. Equal hashes are ordered by id. */
-function indexIn(order: readonly Place[], ring: number, place: Place): number {
-  const at = place.at[ring] as bigint;
+/** Returns the index that `position` has, or would have, on a ring. Equal hashes are ordered by id. */
+function indexIn(order: readonly RingPosition[], ring: number, position: RingPosition): number {
+  const at = position.at[ring] as bigint;
   let low = 0;
   let high = order.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    const other = order[middle] as Place;
+    const other = order[middle] as RingPosition;
     const otherAt = other.at[ring] as bigint;
-    if (otherAt < at || (otherAt === at && other.id < place.id)) low = middle + 1;
+    if (otherAt < at || (otherAt === at && other.id < position.id)) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -29,7 +29,7 @@ export interface Watch {
   named: boolean;
   status: WatchStatus;
   /** An accusation was made and not retracted. The status may have changed since. */
-  standing: boolean;
+  isAccused: boolean;
   linked: boolean;
   /** A dial is in flight. Its outcome will arrive as an input. */
   dialling: boolean;
@@ -79,14 +79,14 @@ export function newWatch(subject: Subject, linked: boolean, now: number): Watch 
     subject,
     named: true,
     status: 'ok',
-    standing: false,
+    isAccused: false,
     linked,
     dialling: false,
     dialledAt: Number.NEGATIVE_INFINITY,
     heardAt: now,
     proven: false,
     everLinked: linked,
-    nextAt: linked ? nextTurn(subject, now) : now,
+    nextAt: linked ? nextProbeAt(subject, now) : now,
     ...noSilence(),
     mutedSince: undefined,
     rttMs: undefined,
@@ -100,7 +100,7 @@ export function newWatch(subject: Subject, linked: boolean, now: number): Watch 
 }
 
 /** Returns this observer's next turn to probe, not sooner than a quarter period from now. */
-export function nextTurn(subject: Subject, now: number): number {
+export function nextProbeAt(subject: Subject, now: number): number {
   const { periodMs, phaseMs } = subject;
   const from = now + periodMs / 4;
   return from + ((((phaseMs - from) % periodMs) + periodMs) % periodMs);
@@ -153,8 +153,8 @@ export function usualTimeoutMs(watch: Watch, timings: DetectorTimings): number {
 
 /** Returns how long one probe may stay unanswered. */
 export function probeTimeoutMs(watch: Watch, timings: DetectorTimings, health: number, now: number): number {
-  const patient = usualTimeoutMs(watch, timings) * (1 + health) + excusedLagMs(watch, timings, now);
-  return Math.min(timings.maxTimeoutMs, patient);
+  const extendedMs = usualTimeoutMs(watch, timings) * (1 + health) + excusedLagMs(watch, timings, now);
+  return Math.min(timings.maxTimeoutMs, extendedMs);
 }
 
 /** Returns when to redial a disconnected peer. The interval is a fraction of the time for which it has been lost. */

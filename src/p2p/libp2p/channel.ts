@@ -15,7 +15,7 @@ import { DrainWaiters } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import { atEndOfTick } from './end-of-tick.ts';
-import type { FrameRoom } from './frame-room.ts';
+import type { FrameMemory } from './frame-memory.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
 import { readBytes, setReading } from './message-streams.ts';
@@ -39,7 +39,7 @@ const halfOpenMs = 5_000;
 export interface ChannelHooks {
   readonly clock: Clock;
   /** Shared by the channels of a connection. */
-  readonly room: FrameRoom;
+  readonly memory: FrameMemory;
   reportError(error: unknown, where: string): void;
   /** Called when the channel ends, before the receiver is notified. */
   onEnd(channel: Libp2pChannel): void;
@@ -65,12 +65,12 @@ export class Libp2pChannel implements Channel {
   #paused = false;
   #streamPaused = false;
   #delivering = false;
-  /** The length of the incoming frame for which room was last requested. */
+  /** The length of the incoming frame for which memory was last requested. */
   #expected = 0;
-  /** A large frame waits for room. */
-  #crowded = false;
-  readonly #onRoom = (): void => {
-    this.#crowded = false;
+  /** A large frame waits for memory. */
+  #awaitsMemory = false;
+  readonly #onMemory = (): void => {
+    this.#awaitsMemory = false;
     this.#deliver();
   };
 
@@ -204,25 +204,25 @@ export class Libp2pChannel implements Channel {
   #onChunk(chunk: Uint8Array): void {
     if (this.#end !== undefined) return;
     this.#parse(chunk);
-    if (this.#parser.expected !== this.#expected) this.#makeRoom();
+    if (this.#parser.expected !== this.#expected) this.#reserveMemory();
     if (this.#inboxBytes > maxInboxBytes) this.#pauseStream();
   }
 
-  /** Reserves room for a large incoming frame, and pauses the stream until the connection has that room. */
-  #makeRoom(): void {
-    this.#leaveRoom();
+  /** Reserves memory for a large incoming frame, and pauses the stream until the connection has that memory. */
+  #reserveMemory(): void {
+    this.#releaseMemory();
     if (this.#end !== undefined) return;
     this.#expected = this.#parser.expected;
     if (this.#expected <= smallFrameBytes) return;
-    this.#crowded = !this.#hooks.room.take(this.#expected, this.#onRoom);
-    if (this.#crowded) this.#pauseStream();
+    this.#awaitsMemory = !this.#hooks.memory.take(this.#expected, this.#onMemory);
+    if (this.#awaitsMemory) this.#pauseStream();
   }
 
-  #leaveRoom(): void {
+  #releaseMemory(): void {
     const had = this.#expected;
     this.#expected = 0;
-    this.#crowded = false;
-    if (had > smallFrameBytes) this.#hooks.room.leave(had, this.#onRoom);
+    this.#awaitsMemory = false;
+    if (had > smallFrameBytes) this.#hooks.memory.release(had, this.#onMemory);
   }
 
   #parse(chunk: Uint8Array): void {
@@ -289,7 +289,7 @@ export class Libp2pChannel implements Channel {
   }
 
   #resumeStream(): void {
-    if (!this.#streamPaused || this.#crowded) return;
+    if (!this.#streamPaused || this.#awaitsMemory) return;
     this.#streamPaused = false;
     setReading(this.#stream, 'resume');
   }
@@ -339,13 +339,13 @@ export class Libp2pChannel implements Channel {
 
   #abortWhenStuck(): Timer {
     let left = this.#stream.writeBufferLength;
-    const look = (): void => {
+    const check = (): void => {
       const before = left;
       left = this.#stream.writeBufferLength;
-      if (left < before) timer = this.#hooks.clock.after(stuckMs, look);
+      if (left < before) timer = this.#hooks.clock.after(stuckMs, check);
       else this.#stream.abort(new Error('The peer has stopped reading.'));
     };
-    let timer = this.#hooks.clock.after(stuckMs, look);
+    let timer = this.#hooks.clock.after(stuckMs, check);
     return { cancel: () => timer.cancel() };
   }
 
@@ -353,7 +353,7 @@ export class Libp2pChannel implements Channel {
     if (this.#end !== undefined) return;
     this.#end = { error };
     this.#writer.take(); // Discard the unsent frames.
-    this.#leaveRoom();
+    this.#releaseMemory();
     this.#hooks.onEnd(this);
     this.#waiters.rejectAll(() => this.#closedError());
     this.#deliver();

@@ -101,7 +101,7 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   }
 
   /** Passes all buffered and future input to `isHonest`, and aborts the connection if it returns false. */
-  judge(isHonest: (data: Uint8Array) => boolean): void {
+  inspect(isHonest: (data: Uint8Array) => boolean): void {
     this.#isHonest = isHonest;
     this.#check(this.readBuffer.slice());
   }
@@ -208,7 +208,7 @@ export function provedKeyByPnet({ timeline }: Upgraded): boolean {
 }
 
 /** Counts the bytes over all connections of a network, open and closed. */
-export class ConnectionLedger {
+export class ConnectionTracker {
   readonly #open = new Set<GuardedConnection>();
   readonly #closed = { bytesWritten: 0, bytesRead: 0 };
 

@@ -6,7 +6,7 @@
  *   identify, ping and the application's protocols. Without a hello, it is a guest (guests.ts).
  * - A member has completed the hello. It may also use Quorate's protocols and gossip.
  *
- * The connection's door offers nothing else (door.ts). A middleware checks every stream again, in both directions.
+ * The connection's gate offers nothing else (protocol-gate.ts). A middleware checks every stream again, in both directions.
  */
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
 import { messageOf, QuorateError } from '../../base/errors.ts';
@@ -65,13 +65,13 @@ export class Connections {
     });
     await libp2p.handle(
       helloProtocol,
-      (stream, connection) => this.#guard('hello', () => this.#port.sessions.of(connection)?.greetOn(stream)),
+      (stream, connection) => this.#guard('hello', () => this.#port.sessions.of(connection)?.startHello(stream)),
       { maxInboundStreams: 2, maxOutboundStreams: 2 },
     );
   }
 
   onAdmitted(session: Session): void {
-    if (!this.#guests.leave(session)) this.probes.met(session.connection);
+    if (!this.#guests.leave(session)) this.probes.onPeer(session.connection);
   }
 
   /** Reports whether the application has streams of its own on the connection. */
@@ -93,17 +93,17 @@ export class Connections {
     await untilAborted(session.waited, signal);
     if (session.isUsable || session.isGuest) return connection;
     const outcome = await untilAborted(session.outcome, signal);
-    const kept = sessions.ofPeer(session.peer).filter((other) => other !== session && other.greeted);
+    const kept = sessions.ofPeer(session.peer).filter((other) => other !== session && other.hasPeerHello);
     await untilAborted(Promise.all(kept.map((other) => other.outcome)), signal);
     const live = sessions.live(session.peer);
     if (live !== undefined) return live.connection;
     if (outcome.type === 'refused') throw refusalError(outcome.code, outcome.detail, outcome.by, address);
     if (outcome.type === 'admitted') throw unreachable(address, 'the connection closed at once');
-    throw outcome.why === notQuorate ? this.#notWelcome(session, address) : unreachable(address, outcome.why);
+    throw outcome.why === notQuorate ? this.#guestRefusal(session, address) : unreachable(address, outcome.why);
   }
 
   /** Returns why a libp2p peer that is not a Quorate node could not stay as a guest. */
-  #notWelcome({ peer, admission }: Session, address: string): QuorateError {
+  #guestRefusal({ peer, admission }: Session, address: string): QuorateError {
     const denial = this.#port.denial(peer);
     if (denial !== undefined) return refusalError('NOT_ALLOWED', denial, 'us', address);
     if (admission.trusted)
@@ -137,17 +137,17 @@ export class Connections {
     }
     if (protocol === helloProtocol || session.hasHello) return;
     // On a connection that this node dialled, the answer to its hello decides.
-    if (!session.outbound && !this.#welcome(session)) session.abort('there are too many guests');
+    if (!session.outbound && !this.#acceptGuest(session)) session.abort('there are too many guests');
     // Probes do not count as use, because a stock node pings each of its connections for ever.
     if (isProbe(protocol)) return;
     this.#guests.used(session);
     stream.addEventListener('close', () => this.#guests.used(session), { once: true });
   }
 
-  #welcome(session: Session): boolean {
+  #acceptGuest(session: Session): boolean {
     if (session.isGuest) return true;
     if (!this.#guests.enter(session)) return false;
-    this.probes.met(session.connection);
+    this.probes.onPeer(session.connection);
     return true;
   }
 
@@ -159,15 +159,15 @@ export class Connections {
     const session = this.#port.sessions.add(connection);
     session.open(() => libp2p.getProtocols().filter((protocol) => this.#mayUse(session, protocol)));
     if (session.outbound) void this.#openHello(session);
-    else this.#port.gate.greet(session);
+    else this.#port.gate.awaitHello(session);
   }
 
   async #openHello(session: Session): Promise<void> {
     try {
-      session.greetOn(await session.connection.newStream(helloProtocol));
+      session.startHello(await session.connection.newStream(helloProtocol));
     } catch (error) {
       if (!isUnsupported(error)) session.abort(`no hello was possible (${messageOf(error)})`);
-      else if (session.isForMesh || !session.trusted || !this.#welcome(session)) session.abort(notQuorate);
+      else if (session.isForMesh || !session.trusted || !this.#acceptGuest(session)) session.abort(notQuorate);
     }
   }
 

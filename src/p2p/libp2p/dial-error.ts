@@ -7,7 +7,7 @@ import type { GuardedConnection } from './connection.ts';
 import { nonceBytes } from './opening.ts';
 import { DialFailure } from './transport.ts';
 
-export interface DialCircumstances {
+export interface DialContext {
   readonly address: string;
   readonly keyed: boolean;
   readonly self: NodeId;
@@ -21,13 +21,13 @@ export function isOwnKey(error: unknown): boolean {
   return cause instanceof Error && cause.name === InvalidPeerIdError.name;
 }
 
-export function dialError(error: unknown, circumstances: DialCircumstances): QuorateError {
-  const { address, keyed } = circumstances;
+export function dialError(error: unknown, context: DialContext): QuorateError {
+  const { address, keyed } = context;
   const connection = error instanceof DialFailure ? error.connection : undefined;
   const cause = error instanceof DialFailure ? error.cause : error;
   const message = messageOf(cause);
   if (isOwnKey(cause)) {
-    return circumstances.reachedOurselves ? ownAddress(address) : identityInUse(address, circumstances.self);
+    return context.reachedOurselves ? ownAddress(address) : identityInUse(address, context.self);
   }
   if (connection === undefined) {
     if (isQuorateError(cause)) return cause;
@@ -66,7 +66,7 @@ export function looksLikeText(bytes: Uint8Array): boolean {
 }
 
 /** Returns the error for an address that was not dialled because its host is in backoff. */
-export function resting(address: string): QuorateError {
+export function inBackoff(address: string): QuorateError {
   return unanswered(address, 'several dials there have found no node of this mesh, so it is not dialled for a while');
 }
 

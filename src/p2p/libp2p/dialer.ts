@@ -12,13 +12,13 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import { refusalError } from '../admission/handshake.ts';
-import { FutileDials } from '../limits/futile-dials.ts';
+import { DialBackoff } from '../limits/dial-backoff.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
-import { dialError, isOwnKey, resting, wrongNetworkKey } from './dial-error.ts';
+import { dialError, inBackoff, isOwnKey, wrongNetworkKey } from './dial-error.ts';
 import { cipherDelaysMs, mayHideWrongKey } from './earlier-releases.ts';
 import { networkOf } from './inbound-gate.ts';
-import { SelfMeetings } from './self-meeting.ts';
+import { SelfDials } from './self-dials.ts';
 import type { Sessions } from './sessions.ts';
 import { DialFailure } from './transport.ts';
 
@@ -39,23 +39,23 @@ export class Dialer {
   readonly #dials = new Map<string, Promise<NodeId>>();
   /** The peer that last answered at each address. While that peer is connected, the address need not be dialled. */
   readonly #known = new Map<string, NodeId>();
-  readonly #futile: FutileDials;
-  readonly #selfMeetings: SelfMeetings;
+  readonly #backoff: DialBackoff;
+  readonly #selfDials: SelfDials;
 
   constructor(port: DialerPort) {
     this.#port = port;
-    this.#futile = new FutileDials(port.clock);
-    this.#selfMeetings = new SelfMeetings(port.clock);
+    this.#backoff = new DialBackoff(port.clock);
+    this.#selfDials = new SelfDials(port.clock);
   }
 
   /** Records that the peer was found at `address`. Either side may have dialled. */
-  met(address: Multiaddr, peer: NodeId | undefined): void {
-    this.#futile.met(networkOf(address), peer);
+  onReached(address: Multiaddr, peer: NodeId | undefined): void {
+    this.#backoff.onReached(networkOf(address), peer);
   }
 
   /** Handles a failed inbound handshake. Returns true if the other end has this node's key, or is this node itself. */
-  metOwnKey(error: unknown): boolean {
-    const isExplained = this.#selfMeetings.inboundFailed();
+  onInboundFailure(error: unknown): boolean {
+    const isExplained = this.#selfDials.inboundFailed();
     if (!isOwnKey(error)) return false;
     if (!isExplained && this.#dials.size === 0) this.#reportOwnKey("another process with this node's key dialled it");
     return true;
@@ -90,7 +90,7 @@ export class Dialer {
     using timeout = new Deadline(this.#port.clock, timeoutMs, late);
     if (configured !== true) {
       const host = await untilAborted(hostOf(target), timeout.signal);
-      if (!this.#futile.begin(host, peerOf(target))) throw resting(address);
+      if (!this.#backoff.begin(host, peerOf(target))) throw inBackoff(address);
     }
     const reached = this.#reach(target, address, timeout.signal);
     const peer = peerOf(target);
@@ -123,11 +123,11 @@ export class Dialer {
       if (signal.aborted && !isOwnKey(cause)) {
         throw cause instanceof DialFailure && cause.connection?.bytesRead ? stalled(address) : signal.reason;
       }
-      const reachedOurselves = isOwnKey(cause) && (await this.#selfMeetings.explain(begun));
+      const reachedOurselves = isOwnKey(cause) && (await this.#selfDials.explain(begun));
       const { keyed, self } = this.#port;
       const error = dialError(cause, { address, keyed, self, reachedOurselves });
       if (error.code === 'IDENTITY_IN_USE') this.#reportOwnKey(`the node at ${address} has this node's key`);
-      if (reachedOurselves) this.met(target, peerOf(target));
+      if (reachedOurselves) this.onReached(target, peerOf(target));
       throw error;
     }
   }

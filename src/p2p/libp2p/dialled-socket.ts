@@ -27,7 +27,7 @@ export function dialTcp(tcp: Transport, address: Multiaddr, options: DialTranspo
 /** The most bytes that may arrive without becoming data: the longest message, and the packets around it. */
 const maxDebtBytes = 262_144 + 2 * 65_536;
 /** How long the peer may take to answer the closing of a WebSocket. */
-const farewellMs = 1_000;
+const closeTimeoutMs = 1_000;
 
 interface WebSocketDial {
   socket?: Socket;
@@ -100,7 +100,7 @@ function watch(connection: MultiaddrConnection, socket: Socket): void {
     debtBytes = Math.max(0, debtBytes - 2 * data.byteLength);
   });
   connection.addEventListener('close', ({ error }) => {
-    if (error === undefined) setTimeout(() => socket.destroy(), farewellMs).unref();
+    if (error === undefined) setTimeout(() => socket.destroy(), closeTimeoutMs).unref();
     else socket.destroy();
   });
 }

@@ -8,9 +8,9 @@
 import type { Connection } from '@libp2p/interface';
 import type { Hello, Refusal } from '../admission/handshake.ts';
 import { looksLikeText } from './dial-error.ts';
-import { doorOf } from './door.ts';
 import { isMarked, nonceBytes } from './opening.ts';
 import { pingProtocol } from './probes.ts';
+import { gateOf } from './protocol-gate.ts';
 import { isUnsupported } from './streams.ts';
 import { DialFailure } from './transport.ts';
 
@@ -25,7 +25,7 @@ const tooOld: Refusal = {
 /** Resolves with the refusal for a peer that is too old. Returns undefined if the peer need not be asked. */
 export function checkRelease(theirs: Hello, connection: Connection): Promise<Refusal | undefined> | undefined {
   // Older releases have no transport with its own muxer. On one, a peer holds new streams until it has our decision.
-  if (theirs.wireMax > 1 || doorOf(connection)?.hasOwnMuxer === true) return undefined;
+  if (theirs.wireMax > 1 || gateOf(connection)?.hasOwnMuxer === true) return undefined;
   return connection.newStream(pingProtocol).then(
     (stream) => stream.close().then(() => undefined),
     (error: unknown) => (isUnsupported(error) ? tooOld : Promise.reject(error)),

@@ -15,11 +15,11 @@ import { ProtocolChoice } from './protocol-choice.ts';
 
 /** A factory that libp2p calls with its components. */
 type Encryption<Components> = (components: Components) => ConnectionEncrypter;
-type Way = 'secureInbound' | 'secureOutbound';
+type Direction = 'secureInbound' | 'secureOutbound';
 
 export function encrypterOf(
   protocol: string,
-  secure: (way: Way, connection: MessageStream, options?: SecureConnectionOptions) => Promise<SecuredConnection>,
+  secure: (way: Direction, connection: MessageStream, options?: SecureConnectionOptions) => Promise<SecuredConnection>,
 ): ConnectionEncrypter {
   return {
     protocol,
@@ -74,7 +74,7 @@ async function chosenMuxer(
   const stream = byteStream(connection);
   for (;;) {
     const data = await stream.read(options);
-    const heard = data === null ? undefined : choice.hear(data.subarray(), [...muxers.keys()]);
+    const heard = data === null ? undefined : choice.receive(data.subarray(), [...muxers.keys()]);
     if (heard === undefined) throw new Error('The peer did not agree on a muxer.');
     connection.send(heard.answer);
     const muxer = muxers.get(heard.protocol ?? '');

@@ -115,9 +115,9 @@ export class FrameParser {
   #keep(bytes: Uint8Array): void {
     const needed = this.#kept + bytes.length;
     if (needed > this.#buffer.length) {
-      const roomy = Math.max(needed, 2 * this.#buffer.length, smallFrameBytes);
+      const capacity = Math.max(needed, 2 * this.#buffer.length, smallFrameBytes);
       // The buffer need not be zeroed, because it is only delivered once it is full.
-      const grown = new Uint8Array(Buffer.allocUnsafeSlow(Math.min(this.expected, roomy)).buffer);
+      const grown = new Uint8Array(Buffer.allocUnsafeSlow(Math.min(this.expected, capacity)).buffer);
       grown.set(this.#buffer.subarray(0, this.#kept));
       this.#buffer = grown;
     }

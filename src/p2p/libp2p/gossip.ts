@@ -118,7 +118,7 @@ export class Gossip {
     await start(service);
     for (const [topic, settings] of this.#topics) {
       service.topicValidators.set(topic, async (from, message) => {
-        const verdict = await this.#judge(topic, settings, message.data, from.toString() as NodeId);
+        const verdict = await this.#validate(topic, settings, message.data, from.toString() as NodeId);
         return results[verdict];
       });
       service.subscribe(topic);
@@ -196,7 +196,7 @@ export class Gossip {
   }
 
   /** Returns the verdict on a message. Never rejects. */
-  async #judge(topic: string, settings: GossipTopic, data: Uint8Array, from: NodeId): Promise<Verdict> {
+  async #validate(topic: string, settings: GossipTopic, data: Uint8Array, from: NodeId): Promise<Verdict> {
     if (!this.#port.sessions.isConnected(from)) return 'ignore';
     let verdict: Verdict = 'reject';
     try {

@@ -17,15 +17,15 @@ export class Guests {
     this.#clock = clock;
   }
 
-  /** Gives the peer a place, if necessary that of the guest that has been idle longest. False if all are busy. */
+  /** Gives the peer a slot, if necessary that of the guest that has been idle longest. False if all are busy. */
   enter(session: Session): boolean {
     if (this.#timers.has(session)) return true;
     if (this.#timers.size >= maxGuests) {
       const idle = [...this.#timers.keys()].find(({ connection }) => connection.streams.length === 0);
       if (idle === undefined) return false;
-      this.#dismiss(idle);
+      this.#evict(idle);
     }
-    session.welcome();
+    session.acceptAsGuest();
     this.#arm(session, idleGuestMs);
     return true;
   }
@@ -35,21 +35,21 @@ export class Guests {
     if (this.leave(session)) this.#arm(session, idleGuestMs);
   }
 
-  /** Frees the place of a peer that has gone or become a member. Returns whether it had one. */
+  /** Frees the slot of a peer that has gone or become a member. Returns whether it had one. */
   leave(session: Session): boolean {
     this.#timers.get(session)?.cancel();
     return this.#timers.delete(session);
   }
 
   #arm(session: Session, delayMs: number): void {
-    const look = (): void => {
+    const check = (): void => {
       if (session.connection.streams.length > 0) this.#arm(session, againMs);
-      else this.#dismiss(session);
+      else this.#evict(session);
     };
-    this.#timers.set(session, this.#clock.after(delayMs, look));
+    this.#timers.set(session, this.#clock.after(delayMs, check));
   }
 
-  #dismiss(session: Session): void {
+  #evict(session: Session): void {
     this.leave(session);
     void session.close();
   }

@@ -4,7 +4,7 @@ import type { Multiaddr } from '@multiformats/multiaddr';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { subnetOf } from '../../base/identity/subnet.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { WaitingRoom } from '../admission/waiting-room.ts';
+import { PendingConnections } from '../admission/pending-connections.ts';
 import { Allowances } from '../limits/allowance.ts';
 import type { Session } from './session.ts';
 
@@ -17,29 +17,29 @@ const arrivalBurst = 250;
 
 export class InboundGate {
   readonly #arrivals: Allowances<string>;
-  readonly #waitingRoom: WaitingRoom;
+  readonly #pending: PendingConnections;
 
   constructor(clock: Clock) {
     this.#arrivals = new Allowances(clock, arrivalsPerSecond, arrivalBurst);
-    this.#waitingRoom = new WaitingRoom(clock);
+    this.#pending = new PendingConnections(clock);
   }
 
   /**
-   * Takes a place for a new inbound connection, and returns a function that frees it.
-   * Throws if no place is available. Calls `lose` if the connection is evicted later.
+   * Takes a slot for a new inbound connection, and returns a function that frees it.
+   * Throws if no slot is available. Calls `lose` if the connection is evicted later.
    */
   enter(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void {
     const address = originOf(remoteAddr);
     const full = new Error('too many connections are waiting for admission');
-    const leave = this.#arrivals.of(address).allows() ? this.#waitingRoom.enter(address, () => lose(full)) : undefined;
+    const leave = this.#arrivals.of(address).allows() ? this.#pending.enter(address, () => lose(full)) : undefined;
     if (leave === undefined) throw full;
     return leave;
   }
 
-  /** Holds a place for a secured connection while it waits for the peer's hello. */
-  greet(session: Session): void {
+  /** Holds a slot for a secured connection while it waits for the peer's hello. */
+  awaitHello(session: Session): void {
     const lose = (): void => session.abort('it was evicted for other connections that are waiting for admission');
-    const leave = this.#waitingRoom.enter(originOf(session.connection.remoteAddr), lose);
+    const leave = this.#pending.enter(originOf(session.connection.remoteAddr), lose);
     if (leave === undefined) lose();
     else void session.waited.then(leave);
   }

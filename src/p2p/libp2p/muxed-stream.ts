@@ -29,7 +29,7 @@ export interface StreamPort {
   /** When the peer last sent something on any stream; on the muxer's clock. */
   readonly heardAt: number;
   /** Marks the peer as admitted. It may now open other streams, at the rate that `openings` allows. */
-  letIn(openings: Allowance): void;
+  admit(openings: Allowance): void;
   /** Queues one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
   write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean;
   /** Returns whether one more stream of the connection may have a large window. */
@@ -40,7 +40,7 @@ export class MuxedStream extends AbstractStream {
   readonly number: number;
   readonly muxer: StreamPort;
   /** The flag that the first frame of this side carries. */
-  #greeting: number;
+  #openingFlag: number;
   #sendWindow = initialWindowBytes;
   /** Pending data is waiting for a window update. */
   #blocked = false;
@@ -54,7 +54,7 @@ export class MuxedStream extends AbstractStream {
     super({ id: `${number}`, direction, log });
     this.muxer = muxer;
     this.number = number;
-    this.#greeting = direction === 'outbound' ? frameFlags.open : frameFlags.accept;
+    this.#openingFlag = direction === 'outbound' ? frameFlags.open : frameFlags.accept;
   }
 
   get hasLargeWindow(): boolean {
@@ -153,8 +153,8 @@ export class MuxedStream extends AbstractStream {
   }
 
   /** Opens or accepts the stream, unless another frame has done so. */
-  greet(): void {
-    if (this.#greeting !== 0 && this.status === 'open') this.#write(frameTypes.window, 0, 0);
+  sendOpening(): void {
+    if (this.#openingFlag !== 0 && this.status === 'open') this.#write(frameTypes.window, 0, 0);
   }
 
   async sendCloseWrite(): Promise<void> {
@@ -171,8 +171,8 @@ export class MuxedStream extends AbstractStream {
   sendResume(): void {}
 
   #write(type: number, flags: number, length: number, data?: Bytes): boolean {
-    const greeting = this.#greeting;
-    this.#greeting = 0;
+    const greeting = this.#openingFlag;
+    this.#openingFlag = 0;
     return this.muxer.write(type, flags | greeting, this.number, length, data);
   }
 }

@@ -63,7 +63,7 @@ export interface MuxerSettings {
   readonly maxStreams?: number;
 }
 
-type HardenedMuxer = StreamMuxer & Pick<StreamPort, 'letIn' | 'heardAt'>;
+type HardenedMuxer = StreamMuxer & Pick<StreamPort, 'admit' | 'heardAt'>;
 
 export function hardenedYamux(settings: MuxerSettings): () => StreamMuxerFactory<HardenedMuxer> {
   return () => ({ protocol, createStreamMuxer: (connection) => new Muxer(connection, settings) });
@@ -115,7 +115,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     });
   }
 
-  letIn(openings: Allowance): void {
+  admit(openings: Allowance): void {
     this.#openings = openings;
   }
 
@@ -196,7 +196,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
       stream.receive(bytes);
       return;
     }
-    const heard = choice.hear(bytes, this.#settings.protocols?.() ?? []);
+    const heard = choice.receive(bytes, this.#settings.protocols?.() ?? []);
     if (heard === undefined) throw new MuxerViolation('no protocol asked for');
     stream.send(heard.answer);
     if (heard.protocol === undefined) return;
@@ -251,7 +251,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     this.#next += 2;
     const stream = this.#add(number, 'outbound');
     // Usually the first data opens the stream before this runs, which saves a frame.
-    atEndOfTick('channel', () => stream.greet());
+    atEndOfTick('channel', () => stream.sendOpening());
     return stream;
   }
 

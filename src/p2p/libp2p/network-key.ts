@@ -23,7 +23,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import { GuardedConnection } from './connection.ts';
 import { multistreamHeader, nonceBytes, nonceMark, openingOf } from './opening.ts';
-import { judgeEncryption } from './protocol-choice.ts';
+import { checkEncryptionChoice } from './protocol-choice.ts';
 
 /** The cipher works on blocks, and has a number of 32 bits for each. */
 const blockBytes = 64;
@@ -91,7 +91,7 @@ function xSalsa20(connection: GuardedConnection, key: Uint8Array, nonce: Uint8Ar
 
 /** Wraps `decrypt` so that it aborts the connection if the first bytes do not come from a peer with the same key. */
 function checkingStart(connection: GuardedConnection, decrypt: Transform): Transform {
-  const judge = connection.direction === 'inbound' ? judgeEncryption() : () => true;
+  const judge = connection.direction === 'inbound' ? checkEncryptionChoice() : () => true;
   let start = nothing;
   let isChecked = false;
   return (data) => {

@@ -18,17 +18,17 @@ import type {
 } from '../network.ts';
 import { notConnected, ownAddress, startedBefore, stopped } from '../network-errors.ts';
 import { reaches } from '../reach.ts';
-import { ConnectionLedger, type GuardedConnection, progressOf, remoteHostOf } from './connection.ts';
+import { ConnectionTracker, type GuardedConnection, progressOf, remoteHostOf } from './connection.ts';
 import { Connections } from './connections.ts';
 import { inboundFailure } from './dial-error.ts';
 import { Dialer } from './dialer.ts';
-import { withDoor } from './door.ts';
 import { Gossip } from './gossip.ts';
 import { InboundGate } from './inbound-gate.ts';
 import { modulesOf } from './modules.ts';
 import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
 import { checkMeshName, helloOf, isRelay, type Libp2pNetworkOptions } from './network-options.ts';
 import { createNode, type Node } from './node.ts';
+import { withGate } from './protocol-gate.ts';
 import { isCarrier, Relays, reachOfAddress } from './relays.ts';
 import { Sessions } from './sessions.ts';
 import { knock } from './stock-transports.ts';
@@ -39,7 +39,7 @@ export class Libp2pNetwork implements Network {
   readonly #options: Libp2pNetworkOptions;
   readonly #clock: Clock;
   readonly #events: Emitter<NetworkEvents>;
-  readonly #ledger = new ConnectionLedger();
+  readonly #tracker = new ConnectionTracker();
   readonly #sessions: Sessions;
   readonly #dialer: Dialer;
   readonly #bans: Bans;
@@ -120,7 +120,7 @@ export class Libp2pNetwork implements Network {
 
   /** Bytes on the sockets, including the overhead of encryption, framing and libp2p itself. */
   get counters(): Readonly<NetworkCounters> {
-    return { bytesSent: this.#ledger.total('bytesWritten'), bytesReceived: this.#ledger.total('bytesRead') };
+    return { bytesSent: this.#tracker.total('bytesWritten'), bytesReceived: this.#tracker.total('bytesRead') };
   }
 
   addresses(): readonly string[] {
@@ -150,9 +150,9 @@ export class Libp2pNetwork implements Network {
         reportError: (error, where) => this.#reportError(error, where),
       }),
       transport: {
-        ledger: this.#ledger,
+        tracker: this.#tracker,
         keyed: networkKey !== undefined,
-        ownMuxer: (factory) => withDoor(factory, this.#clock),
+        ownMuxer: (factory) => withGate(factory, this.#clock),
         onInbound: (remoteAddr, lose) => this.#gate.enter(remoteAddr, lose),
         onInboundFailure: (error, connection) => this.#onInboundFailure(error, connection),
       },
@@ -194,7 +194,7 @@ export class Libp2pNetwork implements Network {
   async abort(): Promise<void> {
     this.#state = 'stopped';
     this.#gossip.stop();
-    this.#ledger.destroyAll();
+    this.#tracker.destroyAll();
     this.#stopping ??= this.#node?.libp2p.stop() ?? Promise.resolve();
     await this.#stopping;
   }
@@ -316,7 +316,7 @@ export class Libp2pNetwork implements Network {
 
   #onInboundFailure(error: unknown, connection: GuardedConnection | undefined): void {
     if (this.#state !== 'started') return;
-    if (this.#dialer.metOwnKey(error)) return;
+    if (this.#dialer.onInboundFailure(error)) return;
     // A connection that sent nothing only checked whether a process listens here.
     if (connection?.bytesRead === 0) return;
     this.#events.emit('refused', {
@@ -338,7 +338,7 @@ export class Libp2pNetwork implements Network {
       denial: (peer) => this.#denial(peer),
       reportError: (error, where) => this.#reportError(error, where),
       onAdmitted: (session, first) => {
-        this.#dialer.met(session.connection.remoteAddr, session.peer);
+        this.#dialer.onReached(session.connection.remoteAddr, session.peer);
         if (first) {
           const { peer, outbound } = session;
           const addresses = outbound ? [session.connection.remoteAddr.toString()] : [];

@@ -12,12 +12,12 @@ import type { Libp2pOptions } from '../libp2p-options.ts';
 import { connectTimeoutMs } from '../network.ts';
 import type { Connections } from './connections.ts';
 import { withoutPeer } from './dialer.ts';
-import { yamuxWithDoor } from './door.ts';
 import { encryptions } from './encryption.ts';
-import { Libp2pFigures } from './figures.ts';
 import type { Gossip, GossipComponents } from './gossip.ts';
+import { Libp2pMetrics } from './metrics.ts';
 import { modulesError } from './modules.ts';
 import { overriding } from './overriding.ts';
+import { yamuxWithGate } from './protocol-gate.ts';
 import { type RelayedConnections, relayTransport } from './relay-transport.ts';
 import { silent } from './silent-log.ts';
 import { tcpTransport, webSocketTransport } from './stock-transports.ts';
@@ -64,7 +64,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
     addresses: { listen: [...settings.listen], announce: [...settings.announce] },
     nodeInfo: { name: 'quorate', version, userAgent: `quorate/${version}` },
     logger: { forComponent: () => silent },
-    ...(meter && { metrics: () => new Libp2pFigures(meter).metrics }),
+    ...(meter && { metrics: () => new Libp2pMetrics(meter).metrics }),
     transports: [
       guard.guarded(tcpTransport, { connectTimeoutMs }),
       // Pages and relayed nodes do not use pnet.
@@ -75,7 +75,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
     peerDiscovery: [...settings.peerDiscovery],
     ...(settings.protector === undefined ? {} : { connectionProtector: settings.protector }),
     connectionEncrypters: encryptions(clock),
-    streamMuxers: [yamuxWithDoor(clock)],
+    streamMuxers: [yamuxWithGate(clock)],
     connectionGater: {
       denyInboundEncryptedConnection: (peer) => settings.isBanned(peer),
       denyInboundUpgradedConnection: hasEnded,

@@ -10,7 +10,7 @@ const tagBytes = 16;
  * Returns a function that takes the incoming bytes in order, and returns false when it finds an empty frame.
  * Empty frames cost time to read, and only an attacker sends them.
  */
-export function judgeNoiseFrames(): (bytes: Uint8Array) => boolean {
+export function checkNoiseFrames(): (bytes: Uint8Array) => boolean {
   let missing = 0;
   let high: number | undefined;
   return (bytes) => {
@@ -41,7 +41,7 @@ export function withoutEmptyFrames<Components>(
   return (components) => {
     const encrypter = create(components);
     return encrypterOf(encrypter.protocol, (way, connection, options) => {
-      if (connection instanceof GuardedConnection) connection.judge(judgeNoiseFrames());
+      if (connection instanceof GuardedConnection) connection.inspect(checkNoiseFrames());
       return encrypter[way](connection, options);
     });
   };

@@ -57,7 +57,7 @@ export class Probes {
   }
 
   /** Identifies a peer that has become a member or a guest, if the application needs that. */
-  met(connection: Connection): void {
+  onPeer(connection: Connection): void {
     if (!this.#isNeeded || this.#libp2p === undefined) return;
     // Some guests do not answer. As in libp2p, topologies then do not hear of the peer.
     // biome-ignore lint/plugin/no-swallowed-errors: the application's identify throws anything for a bad answer.
@@ -76,7 +76,7 @@ export class Probes {
       // Once for all topologies that are registered in a row, because a connection has one identify at a time.
       setTimeout(() => {
         isDue = false;
-        for (const connection of this.#port.connections()) this.met(connection);
+        for (const connection of this.#port.connections()) this.onPeer(connection);
       });
       return id;
     };

@@ -19,7 +19,7 @@ function lineOf(text: string): Buffer {
   return Buffer.concat([Buffer.of(text.length + 1), Buffer.from(`${text}\n`)]);
 }
 
-export interface Heard {
+export interface Progress {
   /** To be sent to the opener. */
   readonly answer: Uint8Array;
   /** The chosen protocol, or undefined if none has been chosen yet. */
@@ -31,14 +31,14 @@ export interface Heard {
 export class ProtocolChoice {
   #bytes = Buffer.alloc(0);
   #proposalsLeft: number;
-  #greeted = false;
+  #hasHeader = false;
 
   constructor(maxProposals = maxStreamProposals) {
     this.#proposalsLeft = maxProposals;
   }
 
   /** Consumes the opener's next bytes. Returns undefined if no honest opener would send them. */
-  hear(bytes: Uint8Array, known: readonly string[]): Heard | undefined {
+  receive(bytes: Uint8Array, known: readonly string[]): Progress | undefined {
     const answers: Uint8Array[] = [];
     this.#bytes = Buffer.concat([this.#bytes, bytes]);
     for (;;) {
@@ -46,15 +46,15 @@ export class ProtocolChoice {
       const start = first < 0x80 ? 1 : 2;
       if (this.#bytes.length < start) break;
       const length = start === 1 ? first : first - 0x80 + second * 0x80;
-      if (length === 0 || length > (this.#greeted ? maxLineBytes : header.length - 1)) return undefined;
+      if (length === 0 || length > (this.#hasHeader ? maxLineBytes : header.length - 1)) return undefined;
       if (this.#bytes.length < start + length) break;
       const line = this.#bytes.subarray(0, start + length);
       this.#bytes = this.#bytes.subarray(line.length);
       if (line.at(-1) !== 0x0a) return undefined;
       const text = line.toString('utf8', start, line.length - 1);
-      if (!this.#greeted) {
+      if (!this.#hasHeader) {
         if (!line.equals(header)) return undefined;
-        this.#greeted = true;
+        this.#hasHeader = true;
         answers.push(header);
       } else if (known.includes(text)) {
         return { answer: Buffer.concat([...answers, line]), protocol: text, rest: this.#bytes };
@@ -72,10 +72,10 @@ export class ProtocolChoice {
  * Returns a function that checks a peer's encryption negotiation, which libp2p itself reads. That function returns true
  * once the peer names a supported encryption, false for input that no honest peer sends, and undefined until then.
  */
-export function judgeEncryption(): (bytes: Uint8Array) => boolean | undefined {
+export function checkEncryptionChoice(): (bytes: Uint8Array) => boolean | undefined {
   const choice = new ProtocolChoice(maxEncryptionProposals);
   return (bytes) => {
-    const heard = choice.hear(bytes, encryptions);
+    const heard = choice.receive(bytes, encryptions);
     if (heard === undefined) return false;
     return heard.protocol === undefined ? undefined : true;
   };

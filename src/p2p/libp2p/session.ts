@@ -17,23 +17,23 @@ import {
   type HelloFrame,
   maxHelloBytes,
   type RefusalCode,
-  type Rival,
+  type Sibling,
 } from '../admission/handshake.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
 import { provedKeyByPnet } from './connection.ts';
-import { type Door, doorOf } from './door.ts';
 import { checkRelease } from './earlier-releases.ts';
-import { FrameRoom } from './frame-room.ts';
+import { FrameMemory } from './frame-memory.ts';
 import { MuxerViolation } from './muxer.ts';
+import { gateOf, type ProtocolGate } from './protocol-gate.ts';
 
 /** How long both hellos and decisions may take. Generous: a hundred nodes may be starting on this machine. */
 const helloTimeoutMs = 10_000;
 /** How long a graceful close may take to send its last frames. */
-const farewellMs = 1_000;
-/** An estimate. An honest peer sends two or three frames at the start, and one ping for each rival connection. */
+const closeTimeoutMs = 1_000;
+/** An estimate. An honest peer sends two or three frames at the start, and one ping for each sibling connection. */
 const framesPerMinute = 60;
-/** How long a rival has to answer a ping. */
+/** How long a sibling has to answer a ping. */
 const pingTimeoutMs = 1_000;
 
 export type SessionOutcome =
@@ -50,7 +50,7 @@ export interface SessionPort {
   readonly self: NodeId;
   /** Returns the rate limit for streams that the peer opens. */
   openings(peer: NodeId): Allowance;
-  rival(session: Session): { readonly rival: Rival; readonly session: Session } | undefined;
+  sibling(session: Session): { readonly sibling: Sibling; readonly session: Session } | undefined;
   reportError(error: unknown, where: string): void;
   onAdmitted(session: Session): void;
   onRefused(session: Session, code: RefusalCode, detail: string, by: 'us' | 'them'): void;
@@ -72,17 +72,17 @@ export class Session {
   /** Channels open on it, in both directions. */
   readonly channels = new Set<Libp2pChannel>();
   /** The memory budget for the large frames of all those channels. */
-  readonly room = new FrameRoom();
+  readonly frameMemory = new FrameMemory();
   /** The mesh dialled it, as opposed to the application or the peer. Without a member at its end it is of no use. */
   isForMesh = false;
   readonly #port: SessionPort;
-  readonly #door: Door | undefined;
-  readonly #welcomed = Promise.withResolvers<void>();
+  readonly #gate: ProtocolGate | undefined;
+  readonly #becameGuest = Promise.withResolvers<void>();
   readonly #gone = Promise.withResolvers<void>();
   #resolveOutcome: (outcome: SessionOutcome) => void = () => undefined;
   #isGuest = false;
   #channel: Libp2pChannel | undefined;
-  #rival: Session | undefined;
+  #sibling: Session | undefined;
   #pongWaiters: ((answered: boolean) => void)[] = [];
   #byeReceived = false;
   #closing = false;
@@ -101,8 +101,8 @@ export class Session {
     this.outcome = new Promise((resolve) => {
       this.#resolveOutcome = resolve;
     });
-    this.waited = Promise.race([this.outcome, this.#welcomed.promise]);
-    this.#door = doorOf(connection);
+    this.waited = Promise.race([this.outcome, this.#becameGuest.promise]);
+    this.#gate = gateOf(connection);
     connection.addEventListener('close', ({ error }) => {
       if (error instanceof MuxerViolation) port.onViolation(this, error.message);
     });
@@ -112,14 +112,14 @@ export class Session {
 
   /** Starts taking streams, of the protocols that `protocols` returns at that moment. */
   open(protocols: () => readonly string[]): void {
-    this.#door?.open({ protocols, decision: () => (this.admission.awaitsPeer ? this.outcome : undefined) });
+    this.#gate?.open({ protocols, decision: () => (this.admission.awaitsPeer ? this.outcome : undefined) });
   }
 
   /** Lets a trusted peer stay without a hello. */
-  welcome(): void {
+  acceptAsGuest(): void {
     this.#isGuest = true;
-    this.#door?.letIn(this.#port.openings(this.peer));
-    this.#welcomed.resolve();
+    this.#gate?.admit(this.#port.openings(this.peer));
+    this.#becameGuest.resolve();
   }
 
   /** The peer was welcomed, and has not begun a hello. */
@@ -138,7 +138,7 @@ export class Session {
 
   /** Counts the data of a stream that is being read as signs of life. */
   watch(stream: Stream): void {
-    this.#door?.watch(stream);
+    this.#gate?.watch(stream);
   }
 
   /** The peer relays connections for other nodes. */
@@ -161,11 +161,11 @@ export class Session {
 
   /** When the peer last sent anything. */
   get heardAt(): number {
-    return this.#door?.heardAt ?? Number.NEGATIVE_INFINITY;
+    return this.#gate?.heardAt ?? Number.NEGATIVE_INFINITY;
   }
 
   /** The connection is open, the peer's hello has arrived, and it has not been refused. */
-  get greeted(): boolean {
+  get hasPeerHello(): boolean {
     return !this.#over && !this.#closing && this.admission.theirs !== undefined && !this.admission.refused;
   }
 
@@ -175,7 +175,7 @@ export class Session {
   }
 
   /** Starts the handshake on the hello stream. A second hello stream is a violation. */
-  greetOn(stream: Stream): void {
+  startHello(stream: Stream): void {
     if (this.#channel !== undefined || this.#over) {
       stream.abort(new Error('A connection may have only one hello stream.'));
       if (this.#channel !== undefined) this.#port.onViolation(this, 'a second hello stream');
@@ -184,7 +184,7 @@ export class Session {
     if (this.#isGuest) this.#limitHello();
     const channel = new Libp2pChannel(stream, this.peer, maxHelloBytes, {
       clock: this.#port.clock,
-      room: this.room,
+      memory: this.frameMemory,
       reportError: (error, where) => this.#port.reportError(error, where),
       onEnd: () => undefined,
       onViolation: (reason) => this.#port.onViolation(this, reason),
@@ -265,15 +265,15 @@ export class Session {
           if (!this.admission.settled) this.abort(`its release could not be checked (${messageOf(error)})`);
           return undefined;
         }),
-      rival: () => {
-        const found = this.#port.rival(this);
-        this.#rival = found?.session;
-        return found?.rival;
+      sibling: () => {
+        const found = this.#port.sibling(this);
+        this.#sibling = found?.session;
+        return found?.sibling;
       },
-      probeRival: () => this.#rival?.ping() ?? Promise.resolve(false),
-      dropRival: () => this.#rival?.abort('it did not answer, and its peer connected anew'),
+      probeSibling: () => this.#sibling?.ping() ?? Promise.resolve(false),
+      dropSibling: () => this.#sibling?.abort('it did not answer, and its peer connected anew'),
       onAdmitted: () => {
-        this.#door?.letIn(this.#port.openings(this.peer));
+        this.#gate?.admit(this.#port.openings(this.peer));
         this.#port.onAdmitted(this);
         this.#resolveOutcome({ type: 'admitted' });
       },
@@ -318,7 +318,7 @@ export class Session {
   /** Flushes the hello stream, then closes; never rejects, and never takes much longer than a second. */
   async #endConnection(): Promise<void> {
     const { clock } = this.#port;
-    const timer = clock.after(farewellMs, () => {
+    const timer = clock.after(closeTimeoutMs, () => {
       if (!this.#over) this.#cut(new Error('The peer took too long to close the connection.'));
     });
     try {

@@ -8,7 +8,7 @@
 import type { Connection } from '@libp2p/interface';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duplicate, type Rival } from '../admission/handshake.ts';
+import { duplicate, type Sibling } from '../admission/handshake.ts';
 import { Allowances } from '../limits/allowance.ts';
 import { Session, type SessionPort } from './session.ts';
 
@@ -21,7 +21,7 @@ const streamBurst = 1_000;
  */
 const silentMs = 30_000;
 
-export interface SessionsPort extends Omit<SessionPort, 'rival' | 'openings' | 'onAdmitted'> {
+export interface SessionsPort extends Omit<SessionPort, 'sibling' | 'openings' | 'onAdmitted'> {
   /** The most peers connected at a time. */
   readonly maxPeers: number;
   /** Reports whether a connection has channels. */
@@ -78,7 +78,7 @@ export class Sessions {
     const peer = connection.remotePeer.toString() as NodeId;
     const session = new Session(connection, peer, {
       ...this.#port,
-      rival: (asking) => this.#rivalOf(asking),
+      sibling: (asking) => this.#siblingOf(asking),
       openings: (admitted) => this.#openings.of(admitted),
       onAdmitted: (admitted) => this.#onAdmitted(admitted),
     });
@@ -143,17 +143,17 @@ export class Sessions {
     }
   }
 
-  #rivalOf(session: Session): { readonly rival: Rival; readonly session: Session } | undefined {
+  #siblingOf(session: Session): { readonly sibling: Sibling; readonly session: Session } | undefined {
     for (const other of this.ofPeer(session.peer)) {
       const theirs = other.admission.theirs;
       const mine = session.admission.theirs;
-      if (other === session || !other.greeted || theirs === undefined || mine === undefined) continue;
+      if (other === session || !other.hasPeerHello || theirs === undefined || mine === undefined) continue;
       const difference = this.#rank(session) - this.#rank(other);
-      const preferred = difference === 0 ? 'neither' : difference > 0 ? 'this' : 'rival';
+      const preferred = difference === 0 ? 'neither' : difference > 0 ? 'this' : 'sibling';
       // The other end makes the same decision, because it sees the same two connections.
       const twin = sameBytes(theirs.instance, mine.instance);
       if (twin && preferred === 'this' && !other.admission.settled) other.admission.refuse(duplicate);
-      return { session: other, rival: { instance: theirs.instance, admitted: other.admitted, preferred } };
+      return { session: other, sibling: { instance: theirs.instance, admitted: other.admitted, preferred } };
     }
     return undefined;
   }

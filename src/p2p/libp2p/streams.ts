@@ -113,7 +113,7 @@ export class Streams {
   #newChannel(stream: Stream, session: Session, maxFrameBytes: number, onEnd: () => void): Libp2pChannel {
     const hooks: ChannelHooks = {
       clock: this.#port.clock,
-      room: session.room,
+      memory: session.frameMemory,
       reportError: (error, where) => this.#port.reportError(error, where),
       onEnd: (ended) => {
         session.channels.delete(ended);

@@ -20,10 +20,10 @@ import { relayOf } from '../../base/identity/relayed-address.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import { undialable } from '../network-errors.ts';
-import { type ConnectionLedger, GuardedConnection } from './connection.ts';
+import { type ConnectionTracker, GuardedConnection } from './connection.ts';
 import type { Opening } from './opening.ts';
 import { beforeUpgrade, overriding } from './overriding.ts';
-import { judgeEncryption } from './protocol-choice.ts';
+import { checkEncryptionChoice } from './protocol-choice.ts';
 
 export type TransportFactory = NonNullable<Libp2pInit['transports']>[number];
 
@@ -35,7 +35,7 @@ export interface TransportRules {
 }
 
 export interface TransportHooks {
-  readonly ledger: ConnectionLedger;
+  readonly tracker: ConnectionTracker;
   readonly keyed: boolean;
   /** Returns what to use in place of a muxer that a transport brings along. */
   ownMuxer(factory: StreamMuxerFactory): StreamMuxerFactory;
@@ -59,7 +59,7 @@ export class DialFailure extends Error {
 }
 
 /** How long a listener may wait for its connections when it closes. A peer can keep one half open. */
-const farewellMs = 1_000;
+const closeTimeoutMs = 1_000;
 
 export class TransportGuard {
   /** Whether a listener failed because its port is taken. Libp2p passes on only the text of that error. */
@@ -173,7 +173,7 @@ export class TransportGuard {
       const expected = this.#openingFor(options, rules);
       connection = this.#guard(raw, options, expected);
       const opening = connection && (expected ?? (await untilAborted(connection.opening, signal)));
-      if (opening === 'header') connection?.judge(untilEncryption());
+      if (opening === 'header') connection?.inspect(untilEncryption());
       await upgrader.upgradeInbound(connection ?? raw, {
         ...this.#muxed(options),
         signal,
@@ -205,7 +205,7 @@ export class TransportGuard {
     if ('skipEncryption' in options && options.skipEncryption === true) return undefined;
     const connection = new GuardedConnection(raw, expected);
     // The bytes of a relayed connection are already counted on the connection to the relay.
-    if (relayOf(raw.remoteAddr.toString()) === undefined) this.#hooks.ledger.add(connection);
+    if (relayOf(raw.remoteAddr.toString()) === undefined) this.#hooks.tracker.add(connection);
     return connection;
   }
 
@@ -230,7 +230,7 @@ export class TransportGuard {
       },
       close: async () => {
         isClosing = true;
-        await within(realClock, farewellMs, inner.close());
+        await within(realClock, closeTimeoutMs, inner.close());
       },
     });
     // Libp2p would handle this event a second later, with a timer that keeps a stopped process alive.
@@ -242,7 +242,7 @@ export class TransportGuard {
 
 /** Returns a check of the peer's encryption negotiation, which accepts everything that follows it. */
 function untilEncryption(): (data: Uint8Array) => boolean {
-  const judge = judgeEncryption();
+  const judge = checkEncryptionChoice();
   let verdict: boolean | undefined;
   return (data) => {
     verdict ??= judge(data);

@@ -3,7 +3,7 @@
  *
  * Intuition: a peer that has used up its share is served in spare time, which is a short slice of each turn of the
  * event loop. All other work is done between two slices, so it waits for one slice at most. Requests that do not fit
- * wait in a line. A peer that overflows its line is flooding, and gets only its share until the line is empty.
+ * wait in a queue. A peer that overflows its queue is flooding, and gets only its share until the queue is empty.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -19,7 +19,7 @@ const sliceMs = 2;
 
 export type RequestHandler = (peer: NodeId, request: Uint8Array) => void;
 
-interface Line {
+interface PeerQueue {
   readonly requests: (readonly [request: Uint8Array, run: RequestHandler])[];
   bytes: number;
   hasOverflowed: boolean;
@@ -30,7 +30,7 @@ export class DeferredRequests {
   readonly #clock: Clock;
   readonly #defer: (run: () => void) => void;
   readonly #alarm: Alarm;
-  readonly #lines = new Map<NodeId, Line>();
+  readonly #queues = new Map<NodeId, PeerQueue>();
   /** When the slice of this turn began. */
   #sliceAt: number | undefined;
 
@@ -44,19 +44,19 @@ export class DeferredRequests {
 
   /** Runs a request now or soon, in the order of arrival. Returns false if it is dropped. */
   serve(peer: NodeId, request: Uint8Array, run: RequestHandler): boolean {
-    if (!this.#lines.has(peer) && this.allows(peer)) {
+    if (!this.#queues.has(peer) && this.allows(peer)) {
       this.#budget.measure(peer, () => run(peer, request));
       return true;
     }
-    const line = this.#lines.get(peer) ?? { requests: [], bytes: 0, hasOverflowed: false };
-    if (line.requests.length === maxDeferred || line.bytes + request.length > maxDeferredBytes) {
-      line.hasOverflowed = true;
+    const queue = this.#queues.get(peer) ?? { requests: [], bytes: 0, hasOverflowed: false };
+    if (queue.requests.length === maxDeferred || queue.bytes + request.length > maxDeferredBytes) {
+      queue.hasOverflowed = true;
       return false;
     }
     // A copy, because a view would keep all that arrived with it in memory.
-    line.requests.push([new Uint8Array(request), run]);
-    line.bytes += request.length;
-    this.#lines.set(peer, line);
+    queue.requests.push([new Uint8Array(request), run]);
+    queue.bytes += request.length;
+    this.#queues.set(peer, queue);
     this.#alarm.setBy(this.#clock.now() + deferMs);
     return true;
   }
@@ -64,7 +64,7 @@ export class DeferredRequests {
   /** Returns whether work for the peer may begin now. Work that cannot wait may ask for a longer slice. */
   allows(peer: NodeId, withinMs = sliceMs): boolean {
     if (this.#budget.allows(peer)) return true;
-    if (this.#lines.get(peer)?.hasOverflowed === true || !this.#budget.hasSpareTime()) return false;
+    if (this.#queues.get(peer)?.hasOverflowed === true || !this.#budget.hasSpareTime()) return false;
     const now = this.#clock.now();
     if (this.#sliceAt !== undefined) return now < this.#sliceAt + withinMs;
     this.#sliceAt = now;
@@ -77,19 +77,19 @@ export class DeferredRequests {
 
   stop(): void {
     this.#alarm.cancel();
-    this.#lines.clear();
+    this.#queues.clear();
   }
 
   /** A peer that is served moves to the end of the map, so the peers take turns. */
   #resume(): void {
-    for (const [peer, line] of this.#lines) {
+    for (const [peer, queue] of this.#queues) {
       if (!this.allows(peer)) continue;
-      const [request, run] = line.requests.shift() as Line['requests'][number];
-      line.bytes -= request.length;
-      this.#lines.delete(peer);
-      if (line.requests.length > 0) this.#lines.set(peer, line);
+      const [request, run] = queue.requests.shift() as PeerQueue['requests'][number];
+      queue.bytes -= request.length;
+      this.#queues.delete(peer);
+      if (queue.requests.length > 0) this.#queues.set(peer, queue);
       this.#budget.measure(peer, () => run(peer, request));
     }
-    this.#alarm.set(this.#lines.size > 0 ? this.#clock.now() + deferMs : Number.POSITIVE_INFINITY);
+    this.#alarm.set(this.#queues.size > 0 ? this.#clock.now() + deferMs : Number.POSITIVE_INFINITY);
   }
 }

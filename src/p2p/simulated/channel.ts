@@ -26,12 +26,12 @@ export class SimulatedChannel implements Channel {
   #receiver: ChannelReceiver | undefined;
   #paused = false;
   #delivering = false;
-  #bytesUnderWay = 0;
+  #bytesInFlight = 0;
   /** Bytes that were read here and not yet credited to the other end. */
   #taken = 0;
   /** The result to pass to `onClose` after all earlier frames have been delivered. */
   #end: { readonly error: Error | undefined } | undefined;
-  #endTold = false;
+  #isEndReported = false;
 
   constructor(endpoint: Endpoint, protocol: string, maxFrameBytes: number, inbound = false) {
     this.#endpoint = endpoint;
@@ -56,16 +56,16 @@ export class SimulatedChannel implements Channel {
       return false;
     }
     const copy = new Uint8Array(frame);
-    this.#bytesUnderWay += copy.length;
+    this.#bytesInFlight += copy.length;
     this.#endpoint.network.counters.bytesSent += copy.length;
     this.#endpoint.transmit(() => this.other?.receive(copy));
-    return this.#bytesUnderWay < highWaterBytes;
+    return this.#bytesInFlight < highWaterBytes;
   }
 
   drained(signal?: AbortSignal): Promise<void> {
     if (this.closed) return Promise.reject(this.#closedError());
     if (signal?.aborted === true) return Promise.reject(signal.reason);
-    if (this.#bytesUnderWay < highWaterBytes) return Promise.resolve();
+    if (this.#bytesInFlight < highWaterBytes) return Promise.resolve();
     return this.#waiters.wait(signal);
   }
 
@@ -135,8 +135,8 @@ export class SimulatedChannel implements Channel {
       }
     }
     this.#delivering = false;
-    if (this.#end === undefined || this.#endTold || this.#inbox.length > 0) return;
-    this.#endTold = true;
+    if (this.#end === undefined || this.#isEndReported || this.#inbox.length > 0) return;
+    this.#isEndReported = true;
     try {
       receiver.onClose(this.#end.error);
     } catch (error) {
@@ -154,8 +154,8 @@ export class SimulatedChannel implements Channel {
 
   /** Records that the other end has read this many bytes. */
   credit(bytes: number): void {
-    this.#bytesUnderWay -= bytes;
-    if (this.#bytesUnderWay >= highWaterBytes) return;
+    this.#bytesInFlight -= bytes;
+    if (this.#bytesInFlight >= highWaterBytes) return;
     this.#waiters.resolveAll();
   }
 

@@ -5,7 +5,7 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
 import type { NetworkCounters, Verdict } from '../network.ts';
 import { topicFor } from '../network-errors.ts';
-import type { Surroundings } from './medium.ts';
+import type { NodeEnvironment } from './medium.ts';
 
 type Validator = (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>;
 
@@ -33,7 +33,7 @@ export interface FloodPort {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly rng: Rng;
-  readonly faults: Surroundings<unknown>['options'];
+  readonly faults: NodeEnvironment<unknown>['options'];
   readonly counters: NetworkCounters;
   neighbours(): Iterable<Neighbour>;
   /** False once the node has stopped or died. */

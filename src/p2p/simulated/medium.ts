@@ -40,7 +40,7 @@ export interface Medium<Node> {
 }
 
 /** The further parts of the world that a node uses. */
-export interface Surroundings<Node> extends Medium<Node> {
+export interface NodeEnvironment<Node> extends Medium<Node> {
   readonly seed: number;
   readonly rng: Rng;
   readonly options: {
@@ -63,7 +63,7 @@ export interface ClockFaults {
 }
 
 /** Returns a node's clock: the world's time with the node's drift and wall clock skew applied. */
-export function nodeClock(world: Surroundings<unknown>, process: SimulatedProcess, options: ClockFaults): Clock {
+export function nodeClock(world: NodeEnvironment<unknown>, process: SimulatedProcess, options: ClockFaults): Clock {
   const rate = 1 + (options.clockDrift ?? 0);
   const skew = options.wallSkewMs ?? 0;
   return {

@@ -30,12 +30,12 @@ import {
 } from '../network-errors.ts';
 import { admissionOf, type Endpoint as ConnectionEnd, connectEndpoints } from './connection.ts';
 import { Flood, type Neighbour } from './flood.ts';
-import { type ClockFaults, nodeClock, type SimulatedProcess, type Surroundings } from './medium.ts';
+import { type ClockFaults, type NodeEnvironment, nodeClock, type SimulatedProcess } from './medium.ts';
 import { Protocols } from './protocols.ts';
 import { parseAddress, reach } from './reach.ts';
 
 type Endpoint = ConnectionEnd<SimulatedNetwork>;
-type World = Surroundings<SimulatedNetwork>;
+type World = NodeEnvironment<SimulatedNetwork>;
 
 export interface SimulatedNetworkOptions extends ClockFaults {
   /** Name in the address `/memory/<host>/p2p/<id>`. Default `node<n>`, and its old one for a node started again. */
@@ -190,8 +190,8 @@ export class SimulatedNetwork implements Network {
           return;
         }
         const outbound = connectEndpoints(world, this, target);
-        outbound.other.transmit(() => this.#greet(outbound, outcome));
-        target.#greet(outbound.other);
+        outbound.other.transmit(() => this.#startHello(outbound, outcome));
+        target.#startHello(outbound.other);
       },
     });
   }
@@ -212,24 +212,24 @@ export class SimulatedNetwork implements Network {
     return unreachable(address, `it answered as ${target.self}`);
   }
 
-  #greet(endpoint: Endpoint, outcome?: DialOutcome): void {
+  #startHello(endpoint: Endpoint, outcome?: DialOutcome): void {
     if (outcome?.signal.aborted === true) {
       this.#closeConnection(endpoint);
       return;
     }
     this.#endpoints.add(endpoint);
-    let rival: Endpoint | undefined;
+    let sibling: Endpoint | undefined;
     endpoint.admission = admissionOf(endpoint, this.#hello, {
       denial: () => this.#denial(endpoint.peer),
-      rival: () => {
-        rival = this.#liveEndpoint(endpoint.peer);
-        const instance = rival?.instance;
+      sibling: () => {
+        sibling = this.#liveEndpoint(endpoint.peer);
+        const instance = sibling?.instance;
         // Two connections between the same two processes are harmless here, so both stay.
         return instance === undefined ? undefined : { instance, admitted: true, preferred: 'this' };
       },
-      probeRival: () => this.#probe(rival),
-      dropRival: () => {
-        if (rival?.alive === true) this.#reset(rival);
+      probeSibling: () => this.#probe(sibling),
+      dropSibling: () => {
+        if (sibling?.alive === true) this.#reset(sibling);
       },
       onAdmitted: () => {
         if (outcome?.signal.aborted === true) return this.#closeConnection(endpoint);

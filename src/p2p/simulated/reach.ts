@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { connectTimeoutMs } from '../network.ts';
-import type { SimulatedProcess, Surroundings } from './medium.ts';
+import type { NodeEnvironment, SimulatedProcess } from './medium.ts';
 
 /** The delay before TCP retransmits its first packet. */
 const secondAttemptMs = 1_000;
@@ -26,7 +26,7 @@ export interface Reached<Node> {
 }
 
 export function reach<Node extends { readonly process: SimulatedProcess }>(
-  world: Surroundings<Node>,
+  world: NodeEnvironment<Node>,
   from: Node,
   host: string,
   reached: Reached<Node>,

@@ -14,7 +14,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { seededRng } from '../../base/runtime/clock.ts';
 import { EventQueue, type ScheduledEvent } from './event-queue.ts';
-import type { SimulatedProcess, Surroundings } from './medium.ts';
+import type { NodeEnvironment, SimulatedProcess } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';
 
 /** A uniform distribution of delays, in virtual milliseconds. */
@@ -62,7 +62,7 @@ const eventsPerTurn = 256;
 /** The real `setImmediate`, saved in case a test runner replaces it with a fake. */
 const { setImmediate } = globalThis;
 
-export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
+export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   readonly seed: number;
   /** For the test itself; nodes have generators of their own. */
   readonly rng: Rng;

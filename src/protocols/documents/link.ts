@@ -10,16 +10,16 @@ import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import { openTimeoutMs } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
+import { DocumentChannel } from './document-channel.ts';
 import { encodeFrame, type Frame } from './frames.ts';
+import { LoadPermits } from './load-permits.ts';
 import type { Session } from './session.ts';
-import { Slots } from './slots.ts';
-import { Wire } from './wire.ts';
 
 /** A channel that has been silent this long is closed if nothing uses it, and replaced if something waits for it. */
 const watchMs = 60_000;
 /** The time that one peer may cost: half of each second, after a burst. In milliseconds. */
 const budget = { rate: 500, capacity: 5_000, tokens: 5_000 };
-/** The closed documents that are in memory for one peer: at its wish, and as many at this node's. */
+/** The closed documents that are in memory for one peer: at its request, and as many at this node's. */
 const maxLoaded = 8;
 const [firstPauseMs, lastPauseMs] = [50, 5_000];
 
@@ -29,7 +29,7 @@ export interface LinkParts {
   readonly rng: Rng;
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
   /** Takes a frame about a document that has no session on this link. */
-  readonly onFrame: (link: Link, wire: Wire, frame: Frame) => void;
+  readonly onFrame: (link: Link, wire: DocumentChannel, frame: Frame) => void;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   readonly onError: (error: unknown, where: string) => void;
   /** Nothing has used the link for a while, and it has stopped. */
@@ -40,8 +40,8 @@ export class Link {
   readonly peer: NodeId;
   /** By the name of the document. */
   readonly sessions = new Map<string, Session>();
-  readonly serving = new Slots(maxLoaded);
-  readonly visiting = new Slots(maxLoaded);
+  readonly serving = new LoadPermits(maxLoaded);
+  readonly visiting = new LoadPermits(maxLoaded);
   /** When an attempt to open the channel first failed. Undefined once there is a channel. */
   downSince: number | undefined;
   readonly #parts: LinkParts;
@@ -50,7 +50,7 @@ export class Link {
   readonly #waiting = new Set<() => void>();
   readonly #questions = new Map<string, PromiseWithResolvers<readonly NodeId[]>>();
   readonly #stopWatching: () => void;
-  #wire: Wire | undefined;
+  #wire: DocumentChannel | undefined;
   #isPreferred = false;
   #opening: AbortController | undefined;
   #pause: Timer | undefined;
@@ -75,8 +75,8 @@ export class Link {
     return this.isDown && this.#pause !== undefined;
   }
 
-  /** Returns the channel. If there is none, it tries to open one, and calls `onChange` once when there is news. */
-  wire(onChange: () => void): Wire | undefined {
+  /** Returns the channel. If there is none, it tries to open one, and calls `onChange` once when that succeeds or fails. */
+  wire(onChange: () => void): DocumentChannel | undefined {
     this.#isUsed = true;
     if (this.#wire !== undefined) return this.#wire;
     this.#waiting.add(onChange);
@@ -149,7 +149,7 @@ export class Link {
     }
     const former = this.#wire;
     const openedAt = clock.now();
-    const wire: Wire = new Wire(channel, {
+    const wire: DocumentChannel = new DocumentChannel(channel, {
       clock,
       budget: this.#budget,
       onFrame: (frame) => this.#take(wire, frame),
@@ -172,7 +172,7 @@ export class Link {
     this.#endPause();
   }
 
-  #take(wire: Wire, frame: Frame): void {
+  #take(wire: DocumentChannel, frame: Frame): void {
     const session = this.sessions.get(frame.name);
     if (frame.type === 'holders') {
       this.#questions.get(frame.name)?.resolve(frame.nodes);

@@ -33,8 +33,9 @@ export class MeshDocuments implements Documents {
     this.#holders = new Holders(entries);
     const report = (error: unknown): void => void (this.#hasStopped || onError(error, 'documents'));
     this.#unsubscribe = this.#holders.onChange((name) => {
-      if (this.#provider !== undefined) this.#provider.look(name);
-      else if (this.#holders.others(name).open.length > 0) this.#use((provider) => provider.look(name)).catch(report);
+      if (this.#provider !== undefined) this.#provider.onHoldersChange(name);
+      else if (this.#holders.others(name).open.length > 0)
+        this.#use((provider) => provider.onHoldersChange(name)).catch(report);
     });
     member?.network.handle(documentsProtocol, { maxFrameBytes, maxInboundPerPeer: 2 }, (channel) => {
       this.#use((provider) => provider.accept(channel)).catch((error) => {

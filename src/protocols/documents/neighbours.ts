@@ -24,14 +24,14 @@ export function neighboursOf(self: NodeId, others: readonly NodeId[]): readonly 
 
 /** Returns `others` in the order in which they follow `self` on a ring. */
 export function around(self: NodeId, others: readonly NodeId[], ring = 1): NodeId[] {
-  const placed = [self, ...others].map((id) => ({ id, place: placeOf(id, ring) }));
-  const order = placed.sort((a, b) => a.place - b.place || (a.id < b.id ? -1 : 1)).map(({ id }) => id);
+  const positioned = [self, ...others].map((id) => ({ id, position: positionOf(id, ring) }));
+  const order = positioned.sort((a, b) => a.position - b.position || (a.id < b.id ? -1 : 1)).map(({ id }) => id);
   const own = order.indexOf(self);
   return [...order.slice(own + 1), ...order.slice(0, own)];
 }
 
 /** FNV-1a of the ring's number and the id. Ids are random already, so the hash need not be strong. */
-function placeOf(id: NodeId, ring: number): number {
+function positionOf(id: NodeId, ring: number): number {
   let hash = Math.imul(0x811c9dc5 ^ ring, 0x01000193);
   for (let index = 0; index < id.length; index++) hash = Math.imul(hash ^ id.charCodeAt(index), 0x01000193);
   return hash >>> 0;

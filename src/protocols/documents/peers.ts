@@ -10,15 +10,15 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { DocumentChannel } from './document-channel.ts';
 import { type ClientState, encodeFrame } from './frames.ts';
 import { type Holders, storedStamp } from './holders.ts';
-import type { Hub, Outlet } from './hub.ts';
 import { maxNamedHolders, pieceBytes } from './limits.ts';
 import type { Link } from './link.ts';
+import type { Broadcaster, LoadedDocument } from './loaded-document.ts';
 import { around, maxNeighbours, neighboursOf } from './neighbours.ts';
+import { PeerBackoffs } from './peer-backoffs.ts';
 import { type Ending, Session } from './session.ts';
-import { Setbacks } from './setbacks.ts';
-import type { Wire } from './wire.ts';
 
 /** A link to a former neighbour stays this long. Nodes disagree briefly about who the holders are. */
 const graceMs = 5_000;
@@ -40,26 +40,26 @@ export interface PeersParts {
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
 }
 
-interface Tie {
+interface PeerSession {
   readonly session: Session;
   readonly link: Link;
   /** When this node last wanted the session. Undefined if only the peer ever did: then it is the peer's to end. */
   wantedAt: number | undefined;
   /** The round trip after which this node leaves. */
-  last: number | undefined;
+  lastTrip: number | undefined;
   /** The round trip that shows that a refusal is over. */
-  trial: number | undefined;
+  probeTrip: number | undefined;
 }
 
-export class Peers implements Outlet {
-  readonly setbacks: Setbacks;
+export class Peers implements Broadcaster {
+  readonly backoffs: PeerBackoffs;
   /** When a peer last sent part of an answer. */
   heardAt = Number.NEGATIVE_INFINITY;
   readonly #name: string;
   readonly #parts: PeersParts;
-  readonly #look: () => void;
+  readonly #reconcile: () => void;
   readonly #alarm: Alarm;
-  readonly #ties = new Map<NodeId, Tie>();
+  readonly #sessions = new Map<NodeId, PeerSession>();
   /** The holders whose copies this node still wants to fetch, once. */
   readonly #toFetch = new Set<NodeId>();
   /** A node that has all of this node's copy, for as long as it has this stamp. */
@@ -67,17 +67,17 @@ export class Peers implements Outlet {
   #turn: { readonly session: Session; readonly until: number } | undefined;
   #hasAnswer = false;
 
-  /** `look` is called when it is time to decide again. */
-  constructor(name: string, parts: PeersParts, look: () => void) {
+  /** `reconcile` is called when it is time to decide again. */
+  constructor(name: string, parts: PeersParts, reconcile: () => void) {
     this.#name = name;
     this.#parts = parts;
-    this.#look = look;
-    this.#alarm = new Alarm(parts.clock, look);
-    this.setbacks = new Setbacks(parts.rng, (peer) => parts.holders.stampOf(name, peer));
+    this.#reconcile = reconcile;
+    this.#alarm = new Alarm(parts.clock, reconcile);
+    this.backoffs = new PeerBackoffs(parts.rng, (peer) => parts.holders.stampOf(name, peer));
   }
 
   sessions(): Session[] {
-    return [...this.#ties.values()].map(({ session }) => session);
+    return [...this.#sessions.values()].map(({ session }) => session);
   }
 
   /** Returns a live node that has the document open, if this node has long been unable to reach any such node. */
@@ -90,13 +90,13 @@ export class Peers implements Outlet {
 
   /** The link of some peer that has a session. */
   get anyLink(): Link | undefined {
-    return this.#ties.values().next().value?.link;
+    return this.#sessions.values().next().value?.link;
   }
 
   update(update: Uint8Array, origin: unknown): void {
     if (!(origin instanceof Session) || origin.peer !== this.#deliveredTo?.peer) this.#deliveredTo = undefined;
     let frame: Uint8Array | undefined;
-    for (const { session } of this.#ties.values()) {
+    for (const { session } of this.#sessions.values()) {
       if (session === origin) continue;
       if (update.length <= pieceBytes) frame ??= encodeFrame(this.#name, { type: 'update', bytes: update });
       session.sendUpdate(frame);
@@ -105,7 +105,7 @@ export class Peers implements Outlet {
 
   state(state: ClientState, origin: unknown): void {
     let frame: Uint8Array | undefined;
-    for (const { session } of this.#ties.values()) {
+    for (const { session } of this.#sessions.values()) {
       if (session === origin || session.peer === state.owner) continue;
       frame ??= encodeFrame(this.#name, { type: 'awareness', state });
       session.sendState(frame);
@@ -113,28 +113,28 @@ export class Peers implements Outlet {
   }
 
   /** Adds a session that the peer has joined, or that this node is about to. */
-  add(link: Link, wire: Wire): Tie {
+  add(link: Link, wire: DocumentChannel): PeerSession {
     const { peer } = link;
     const session: Session = new Session({
       name: this.#name,
       peer,
       wire,
-      onChange: this.#look,
+      onChange: this.#reconcile,
       onAnswer: (isWhole) => this.#onAnswer(session, isWhole),
       onMalformed: (reason) => this.#parts.onMisbehaviour(peer, reason),
-      onEnd: (ending) => this.#onEnd(tie, ending),
+      onEnd: (ending) => this.#onEnd(entry, ending),
     });
-    const tie = { session, link, wantedAt: undefined, last: undefined, trial: undefined };
+    const entry = { session, link, wantedAt: undefined, lastTrip: undefined, probeTrip: undefined };
     link.sessions.set(this.#name, session);
-    this.#ties.set(peer, tie);
-    return tie;
+    this.#sessions.set(peer, entry);
+    return entry;
   }
 
   /** The document was opened here. */
   onOpened(): void {
     const { holders } = this.#parts;
     this.#hasAnswer = false;
-    this.setbacks.clear();
+    this.backoffs.clear();
     this.#toFetch.clear();
     this.fetch(around(holders.self, holders.others(this.#name).stored));
   }
@@ -144,53 +144,55 @@ export class Peers implements Outlet {
   }
 
   /** Keeps an open document linked. Returns whether it has caught up with the holders that can be reached. */
-  keepLinked(hub: Hub): boolean {
+  keepLinked(loaded: LoadedDocument): boolean {
     const { holders, clock, linkTo, isDown, isConnected } = this.#parts;
     const { open } = holders.others(this.#name);
-    this.setbacks.prune(clock.now());
+    this.backoffs.prune(clock.now());
     const usable = open.filter((peer) => this.#isUsable(peer));
     const detours = open.some(isDown) ? usable.filter(isConnected).slice(0, maxDetours) : [];
     const wanted = new Set([...neighboursOf(holders.self, usable), ...detours]);
     // Keep trying the neighbours that cannot be reached, and the holders with which an exchange has failed.
-    for (const peer of neighboursOf(holders.self, open)) if (isDown(peer)) linkTo(peer).wire(this.#look);
-    for (const peer of this.setbacks.refused()) if (this.#isUsable(peer)) wanted.add(peer);
+    for (const peer of neighboursOf(holders.self, open)) if (isDown(peer)) linkTo(peer).wire(this.#reconcile);
+    for (const peer of this.backoffs.refused()) if (this.#isUsable(peer)) wanted.add(peer);
     // Their copies are fetched even if they close the document meanwhile.
     for (const peer of wanted) this.#toFetch.add(peer);
     for (const peer of this.#toFetch) {
-      const isOver = this.#ties.get(peer)?.session.hasAnswer ?? (linkTo(peer).hasJustFailed || this.#rests(peer));
+      const isOver =
+        this.#sessions.get(peer)?.session.hasAnswer ?? (linkTo(peer).hasJustFailed || this.#isBackingOff(peer));
       if (isOver) this.#toFetch.delete(peer);
       else wanted.add(peer);
     }
     for (const peer of wanted) this.#join(peer);
-    for (const tie of [...this.#ties.values()]) {
-      if (wanted.has(tie.session.peer)) tie.wantedAt = Number.POSITIVE_INFINITY;
-      else if (tie.wantedAt !== undefined) tie.wantedAt = Math.min(tie.wantedAt, clock.now());
-      const endsAt = (tie.wantedAt ?? Number.POSITIVE_INFINITY) + graceMs;
+    for (const entry of [...this.#sessions.values()]) {
+      if (wanted.has(entry.session.peer)) entry.wantedAt = Number.POSITIVE_INFINITY;
+      else if (entry.wantedAt !== undefined) entry.wantedAt = Math.min(entry.wantedAt, clock.now());
+      const endsAt = (entry.wantedAt ?? Number.POSITIVE_INFINITY) + graceMs;
       if (endsAt > clock.now()) this.#alarm.setBy(endsAt);
-      this.#tend(tie, hub, endsAt <= clock.now());
+      this.#advance(entry, loaded, endsAt <= clock.now());
     }
     this.#ask();
-    return [...wanted].every((peer) => this.#ties.get(peer)?.session.hasAnswer === true);
+    return [...wanted].every((peer) => this.#sessions.get(peer)?.session.hasAnswer === true);
   }
 
   /** Returns the link on which a closed document should be delivered now, if any. */
   deliveryLink(): Link | undefined {
     const { holders, clock, linkTo, isDown, isConnected } = this.#parts;
     const { peer, stamp } = this.#deliveredTo ?? {};
-    this.setbacks.prune(clock.now());
-    if (this.#ties.size > 0 || (peer !== undefined && holders.stampOf(this.#name, peer) === stamp)) return undefined;
-    const open = around(holders.self, holders.others(this.#name).open).filter((one) => !this.#rests(one));
+    this.backoffs.prune(clock.now());
+    if (this.#sessions.size > 0 || (peer !== undefined && holders.stampOf(this.#name, peer) === stamp))
+      return undefined;
+    const open = around(holders.self, holders.others(this.#name).open).filter((one) => !this.#isBackingOff(one));
     const usable = open.filter((one) => !isDown(one));
     const chosen = usable.find(isConnected) ?? usable[0];
-    if (chosen !== undefined) return linkTo(chosen).wire(this.#look) && linkTo(chosen);
-    for (const one of open.slice(0, maxNeighbours)) linkTo(one).wire(this.#look);
+    if (chosen !== undefined) return linkTo(chosen).wire(this.#reconcile) && linkTo(chosen);
+    for (const one of open.slice(0, maxNeighbours)) linkTo(one).wire(this.#reconcile);
     return undefined;
   }
 
   /** Completes and ends the sessions of a closed document, and begins one on `link`. */
-  finish(hub: Hub, link?: Link): void {
+  finish(loaded: LoadedDocument, link?: Link): void {
     if (link !== undefined) this.#join(link.peer);
-    for (const tie of [...this.#ties.values()]) this.#tend(tie, hub, true);
+    for (const entry of [...this.#sessions.values()]) this.#advance(entry, loaded, true);
     this.#ask();
   }
 
@@ -198,43 +200,43 @@ export class Peers implements Outlet {
     this.#alarm.cancel();
   }
 
-  #rests(peer: NodeId): boolean {
-    const until = this.setbacks.restsUntil(peer);
+  #isBackingOff(peer: NodeId): boolean {
+    const until = this.backoffs.retryAt(peer);
     if (until <= this.#parts.clock.now()) return false;
     this.#alarm.setBy(until);
     return true;
   }
 
   #isUsable(peer: NodeId): boolean {
-    return this.#ties.has(peer) || !(this.#rests(peer) || this.#parts.isDown(peer));
+    return this.#sessions.has(peer) || !(this.#isBackingOff(peer) || this.#parts.isDown(peer));
   }
 
   #join(peer: NodeId): void {
-    if (this.#ties.has(peer)) return;
+    if (this.#sessions.has(peer)) return;
     const link = this.#parts.linkTo(peer);
-    const wire = link.wire(this.#look);
+    const wire = link.wire(this.#reconcile);
     if (wire !== undefined) this.add(link, wire).session.join();
   }
 
-  #tend(tie: Tie, hub: Hub, ends: boolean): void {
-    const { session } = tie;
+  #advance(entry: PeerSession, loaded: LoadedDocument, ends: boolean): void {
+    const { session } = entry;
     const { peer } = session;
-    session.begin(hub);
-    if (this.setbacks.hasRefusal(peer)) {
-      tie.trial ??= session.confirm();
-      if (session.isConfirmed(tie.trial)) this.setbacks.clear(peer);
+    session.begin(loaded);
+    if (this.backoffs.hasRefusal(peer)) {
+      entry.probeTrip ??= session.confirm();
+      if (session.isConfirmed(entry.probeTrip)) this.backoffs.clear(peer);
     }
-    tie.last = ends ? (tie.last ?? session.confirm()) : undefined;
-    if (tie.last === undefined || !session.isConfirmed(tie.last)) return;
+    entry.lastTrip = ends ? (entry.lastTrip ?? session.confirm()) : undefined;
+    if (entry.lastTrip === undefined || !session.isConfirmed(entry.lastTrip)) return;
     const stamp = this.#parts.holders.stampOf(this.#name, peer) ?? storedStamp;
     if (session.isDelivered && stamp !== storedStamp) this.#deliveredTo = { peer, stamp };
     session.leave('done');
   }
 
-  /** Asks the peers that have news. They mostly have the same, so a large or a first answer comes from one alone. */
+  /** Asks the peers that have changes. They mostly have the same, so a large or a first answer comes from one alone. */
   #ask(): void {
     const now = this.#parts.clock.now();
-    for (const { session } of this.#ties.values()) {
+    for (const { session } of this.#sessions.values()) {
       if (!session.isBehind) continue;
       if (this.#turn !== undefined && now < this.#turn.until) {
         this.#alarm.setBy(this.#turn.until);
@@ -254,15 +256,15 @@ export class Peers implements Outlet {
     if (this.#turn?.session === session) this.#turn = undefined;
     this.#hasAnswer = true;
     this.#toFetch.delete(session.peer);
-    this.#look();
+    this.#reconcile();
   }
 
-  #onEnd({ session, link }: Tie, ending: Ending): void {
+  #onEnd({ session, link }: PeerSession, ending: Ending): void {
     const { peer } = session;
     link.sessions.delete(this.#name);
-    this.#ties.delete(peer);
+    this.#sessions.delete(peer);
     if (this.#turn?.session === session) this.#turn = undefined;
-    if (ending.reason !== 'lost') this.setbacks.add(peer, ending.reason, ending.by, this.#parts.clock.now());
-    this.#look();
+    if (ending.reason !== 'lost') this.backoffs.add(peer, ending.reason, ending.by, this.#parts.clock.now());
+    this.#reconcile();
   }
 }

@@ -15,7 +15,7 @@ export class Presence {
     for (const { state } of this.#states.values()) yield state;
   }
 
-  /** Returns whether the state is news. Those of this node's own clients are taken even if there is no room. */
+  /** Returns whether the state is new. Those of this node's own clients are taken even if there is no room. */
   take(state: ClientState, now: number, isOwn = false): boolean {
     const known = this.#states.get(state.client)?.state;
     const bytes = this.#bytes + state.json.length - (known?.json.length ?? 0);

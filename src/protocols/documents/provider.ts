@@ -4,6 +4,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { DocumentStore } from './copies/document-store.ts';
+import type { DocumentChannel } from './document-channel.ts';
 import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
 import { encodeFrame, type Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
@@ -13,7 +14,6 @@ import { Link } from './link.ts';
 import { around } from './neighbours.ts';
 import { checkSync, type DocumentsParts, type Member } from './parts.ts';
 import { Room, type RoomParts } from './room.ts';
-import type { Wire } from './wire.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
@@ -62,7 +62,7 @@ export class Provider {
     if (this.#isStopping) throw stopped();
     const room = this.#roomOf(name);
     try {
-      const document = this.#dress(name, room, await room.open(waitMs, signal));
+      const document = this.#asSharedDocument(name, room, await room.open(waitMs, signal));
       if (!this.#isStopping) return document;
       await document.close();
       throw stopped();
@@ -89,8 +89,8 @@ export class Provider {
   }
 
   /** The holders of a document that this node holds have changed. */
-  look(name: string): void {
-    if (this.#holders.stampOf(name) !== undefined && !this.#isStopping) this.#roomOf(name).look();
+  onHoldersChange(name: string): void {
+    if (this.#holders.stampOf(name) !== undefined && !this.#isStopping) this.#roomOf(name).reconcile();
   }
 
   accept(channel: Channel): void {
@@ -121,7 +121,7 @@ export class Provider {
   }
 
   /** Adds the members of `SharedDocument` to the handle's `Y.Doc`. */
-  #dress(name: string, room: Room, handle: Handle): SharedDocument {
+  #asSharedDocument(name: string, room: Room, handle: Handle): SharedDocument {
     const { doc, awareness } = handle;
     let closing: Promise<void> | undefined;
     let isAwaited = false;
@@ -182,7 +182,7 @@ export class Provider {
   }
 
   /** Takes a frame that belongs to no session. Most of those were on their way when their session ended. */
-  #take(link: Link, wire: Wire, frame: Frame): void {
+  #take(link: Link, wire: DocumentChannel, frame: Frame): void {
     const { name, type } = frame;
     const { self } = this.#holders;
     const isHeld = this.#holders.stampOf(name) !== undefined && !this.#isStopping;

@@ -6,22 +6,22 @@ import { ignoring, whenSettled } from '../../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
+import type { DocumentChannel } from './document-channel.ts';
 import type { Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
 import { storedStamp } from './holders.ts';
-import { Hub, type HubParts } from './hub.ts';
 import type { Link } from './link.ts';
+import type { Permit } from './load-permits.ts';
+import { LoadedDocument, type LoadedDocumentParts } from './loaded-document.ts';
 import { Peers, type PeersParts } from './peers.ts';
 import type { Session } from './session.ts';
-import type { Ticket } from './slots.ts';
-import type { Wire } from './wire.ts';
 
 /** How long `close` waits for peers to confirm the last changes. The exchange goes on afterwards. */
-const farewellMs = 2_000;
+const closeTimeoutMs = 2_000;
 /** What a peer is charged for a load that it causes: about the time that it takes. */
 const loadedBytesPerMs = 20_000;
 
-export interface RoomParts extends HubParts, PeersParts {
+export interface RoomParts extends LoadedDocumentParts, PeersParts {
   readonly nameOf: (node: NodeId) => string;
   /** Resolves with the holders that other nodes know of, and this node does not yet. Never rejects. */
   readonly search: (name: string) => Promise<readonly NodeId[]>;
@@ -33,24 +33,24 @@ export class Room {
   readonly #peers: Peers;
   /** Called after each decision. */
   readonly #watchers = new Set<() => void>();
-  #hub: Hub | undefined;
-  #loading: Promise<Hub> | undefined;
+  #loaded: LoadedDocument | undefined;
+  #loading: Promise<LoadedDocument> | undefined;
   #unloading: Promise<void> | undefined;
   #loadProblem: string | undefined;
   /** Lets the document be in memory while it is closed. */
-  #ticket: Ticket | undefined;
+  #permit: Permit | undefined;
   /** The handles, and the calls of `open` that have none yet. */
   #users = 0;
   #stamp = storedStamp;
   #search: Promise<void> | undefined;
   #isSynced = false;
-  #isLookDue = false;
+  #isReconcileDue = false;
   #hasEnded = false;
 
   constructor(name: string, parts: RoomParts) {
     this.#name = name;
     this.#parts = parts;
-    this.#peers = new Peers(name, parts, this.look);
+    this.#peers = new Peers(name, parts, this.reconcile);
   }
 
   get isOpen(): boolean {
@@ -59,24 +59,24 @@ export class Room {
 
   /** Why the document cannot be saved or shared. */
   get problem(): string | undefined {
-    for (const { refusal } of this.#hub?.handles ?? []) if (refusal !== undefined) return refusal.message;
+    for (const { refusal } of this.#loaded?.handles ?? []) if (refusal !== undefined) return refusal.message;
     const { nameOf } = this.#parts;
     const apart = this.isOpen ? this.#peers.cutOffFrom() : undefined;
     if (apart !== undefined) {
       return `Document '${this.#name}' is not shared with ${nameOf(apart)}, which is alive but cannot be reached from here, also not through a relay. Check the network between the two.`;
     }
-    return this.#loadProblem ?? this.#peers.setbacks.error(this.#name, nameOf)?.message;
+    return this.#loadProblem ?? this.#peers.backoffs.error(this.#name, nameOf)?.message;
   }
 
   get awarenessProblem(): string | undefined {
-    return [...(this.#hub?.handles ?? [])].find(({ stateProblem }) => stateProblem !== undefined)?.stateProblem;
+    return [...(this.#loaded?.handles ?? [])].find(({ stateProblem }) => stateProblem !== undefined)?.stateProblem;
   }
 
-  readonly look = (): void => {
-    if (this.#isLookDue) return;
-    this.#isLookDue = true;
+  readonly reconcile = (): void => {
+    if (this.#isReconcileDue) return;
+    this.#isReconcileDue = true;
     queueMicrotask(() => {
-      this.#isLookDue = false;
+      this.#isReconcileDue = false;
       try {
         if (!this.#hasEnded) this.#decide();
       } catch (error) {
@@ -87,19 +87,19 @@ export class Room {
   };
 
   /** A peer has joined. */
-  serve(link: Link, wire: Wire, join: Frame): void {
+  serve(link: Link, wire: DocumentChannel, join: Frame): void {
     this.#peers.add(link, wire).session.take(join);
-    this.look();
+    this.reconcile();
   }
 
   async open(waitMs: number, signal: AbortSignal | undefined): Promise<Handle> {
     if (this.#users === 0) this.#announce();
     this.#users += 1;
     try {
-      const hub = await untilAborted(this.#load(), signal);
+      const loaded = await untilAborted(this.#load(), signal);
       await this.#catchUp(waitMs, signal);
       if (this.#hasEnded) throw stopped();
-      const handle = hub.attach(this.#stamp);
+      const handle = loaded.attach(this.#stamp);
       handle.setSynced(this.#isSynced);
       return handle;
     } catch (error) {
@@ -112,7 +112,7 @@ export class Room {
   async saved(handle: Handle): Promise<void> {
     handle.flush(true);
     const { refusal } = handle;
-    await this.#hub?.copy.saved();
+    await this.#loaded?.copy.saved();
     if (refusal !== undefined) throw refusal;
   }
 
@@ -123,23 +123,21 @@ export class Room {
     handle.flush(true);
     const isConfirmed = this.#confirm();
     await this.#until(() => isConfirmed() && (this.#isSynced || !this.isOpen), firstOf(deadline.signal, signal));
-    const refusal = handle.refusal ?? this.#peers.setbacks.error(this.#name, nameOf);
+    const refusal = handle.refusal ?? this.#peers.backoffs.error(this.#name, nameOf);
     if (refusal !== undefined) throw refusal;
   }
 
   /** Takes the last changes of a handle whose `Y.Doc` was destroyed. Rejects as `saved` does. */
   async close(handle: Handle): Promise<void> {
-    const hub = this.#hub as Hub;
+    const loaded = this.#loaded as LoadedDocument;
     handle.end();
-    hub.handles.delete(handle);
-    const saving = hub.copy.saved();
+    loaded.handles.delete(handle);
+    const saving = loaded.copy.saved();
     const isConfirmed = this.#confirm();
     this.#release();
-    using farewell = new Deadline(this.#parts.clock, farewellMs);
+    using closing = new Deadline(this.#parts.clock, closeTimeoutMs);
     // The changes are safe on this node, and reach a slow peer later.
-    const confirmed = this.#until(isConfirmed, farewell.signal).catch(
-      ignoring('STOPPED', () => farewell.signal.aborted),
-    );
+    const confirmed = this.#until(isConfirmed, closing.signal).catch(ignoring('STOPPED', () => closing.signal.aborted));
     await Promise.all([whenSettled(saving), confirmed]);
     await saving;
     if (handle.refusal !== undefined) throw handle.refusal;
@@ -150,7 +148,7 @@ export class Room {
     this.#hasEnded = true;
     for (const session of this.#peers.sessions()) session.leave(reason);
     this.#peers.stop();
-    this.look();
+    this.reconcile();
     await whenSettled(this.#loading); // Whoever began it reports a failure.
     this.#unload();
     await this.#unloading;
@@ -167,7 +165,7 @@ export class Room {
       if (this.#search !== searching) return;
       this.#search = undefined;
       this.#peers.fetch(found);
-      this.look();
+      this.reconcile();
     });
     this.#search = searching;
   }
@@ -175,7 +173,7 @@ export class Room {
   #release(): void {
     this.#users -= 1;
     if (this.#users === 0 && !this.#hasEnded) this.#parts.holders.announce(this.#name, storedStamp);
-    this.look();
+    this.reconcile();
   }
 
   /** Waits until the document has caught up, or no peer has sent anything for `waitMs`. */
@@ -212,7 +210,7 @@ export class Room {
       else if (isSo()) resolve();
     };
     this.#watchers.add(watcher);
-    this.look();
+    this.reconcile();
     try {
       await untilAborted(promise, signal);
     } finally {
@@ -221,43 +219,43 @@ export class Room {
   }
 
   #decide(): void {
-    const hub = this.#hub;
-    hub?.onHolders();
+    const loaded = this.#loaded;
+    loaded?.onHolders();
     if (this.isOpen) {
       this.#dropTicket();
-      if (hub === undefined) return;
-      this.#isSynced = this.#peers.keepLinked(hub) && this.#search === undefined;
-      for (const handle of [...hub.handles]) handle.setSynced(this.#isSynced);
+      if (loaded === undefined) return;
+      this.#isSynced = this.#peers.keepLinked(loaded) && this.#search === undefined;
+      for (const handle of [...loaded.handles]) handle.setSynced(this.#isSynced);
       return;
     }
     const delivery = this.#peers.deliveryLink();
     const link = delivery ?? this.#peers.anyLink;
     if (link === undefined) this.#unload();
-    else if (hub !== undefined) this.#peers.finish(hub, delivery);
+    else if (loaded !== undefined) this.#peers.finish(loaded, delivery);
     else {
-      this.#ticket ??= (link === delivery ? link.visiting : link.serving).request(this.look);
-      if (this.#ticket.isGranted && this.#loading === undefined) void this.#loadFor(link, link === delivery);
+      this.#permit ??= (link === delivery ? link.visiting : link.serving).request(this.reconcile);
+      if (this.#permit.isGranted && this.#loading === undefined) void this.#loadFor(link, link === delivery);
     }
   }
 
-  async #loadFor(link: Link, isOwnWish: boolean): Promise<void> {
+  async #loadFor(link: Link, isOutbound: boolean): Promise<void> {
     try {
       const { copy } = await this.#load();
-      if (!isOwnWish) link.charge(copy.bytes / loadedBytesPerMs);
+      if (!isOutbound) link.charge(copy.bytes / loadedBytesPerMs);
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return;
       this.#parts.logger.error(this.#loadProblem ?? messageOf(error), { name: this.#name });
-      if (isOwnWish) this.#peers.setbacks.add(link.peer, 'unreadable', 'us', this.#parts.clock.now());
+      if (isOutbound) this.#peers.backoffs.add(link.peer, 'unreadable', 'us', this.#parts.clock.now());
     }
   }
 
-  #load(): Promise<Hub> {
-    this.#loading ??= Hub.load(this.#name, this.#parts, this.#peers)
+  #load(): Promise<LoadedDocument> {
+    this.#loading ??= LoadedDocument.load(this.#name, this.#parts, this.#peers)
       .then(
-        (hub) => {
+        (loaded) => {
           this.#loadProblem = undefined;
-          this.#hub = hub;
-          return hub;
+          this.#loaded = loaded;
+          return loaded;
         },
         (error) => {
           this.#loading = undefined;
@@ -266,22 +264,22 @@ export class Room {
           throw error;
         },
       )
-      .finally(this.look);
+      .finally(this.reconcile);
     return this.#loading;
   }
 
   #unload(): void {
     this.#dropTicket();
-    const hub = this.#hub;
-    if (hub === undefined) return;
-    this.#hub = undefined;
+    const loaded = this.#loaded;
+    if (loaded === undefined) return;
+    this.#loaded = undefined;
     this.#loading = undefined;
     // The store writes the changes when it can, and health reports its problem until then.
-    this.#unloading = whenSettled(hub.unload());
+    this.#unloading = whenSettled(loaded.unload());
   }
 
   #dropTicket(): void {
-    this.#ticket?.release();
-    this.#ticket = undefined;
+    this.#permit?.release();
+    this.#permit = undefined;
   }
 }

@@ -10,10 +10,10 @@
  */
 import * as Y from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Answer, DocumentChannel } from './document-channel.ts';
 import { encodeFrame, type Frame, type LeaveReason, type Message } from './frames.ts';
-import type { Hub } from './hub.ts';
 import { maxBacklogBytes, maxFrameBytes, pieceBytes } from './limits.ts';
-import type { Answer, Wire } from './wire.ts';
+import type { LoadedDocument } from './loaded-document.ts';
 
 /** `lost` means that the channel has ended. */
 export type Ending = { readonly reason: LeaveReason; readonly by: 'us' | 'them' } | { readonly reason: 'lost' };
@@ -21,7 +21,7 @@ export type Ending = { readonly reason: LeaveReason; readonly by: 'us' | 'them' 
 export interface SessionParts {
   readonly name: string;
   readonly peer: NodeId;
-  readonly wire: Wire;
+  readonly wire: DocumentChannel;
   /** Called when the session wants to ask, has an answer or is confirmed. */
   readonly onChange: () => void;
   /** Called for each piece of an answer, and with `isWhole` for the answer. */
@@ -36,7 +36,7 @@ export class Session {
   hasAnswer = false;
   readonly #parts: SessionParts;
   /** Undefined until the document is loaded. */
-  #hub: Hub | undefined;
+  #loaded: LoadedDocument | undefined;
   #hasHeard = false;
   #hasEnded = false;
   #inbound: 'behind' | 'asked' | 'live' = 'behind';
@@ -58,7 +58,7 @@ export class Session {
 
   /** True if the peer has changes that this node should `ask` for. */
   get isBehind(): boolean {
-    return this.#hub !== undefined && this.#inbound === 'behind';
+    return this.#loaded !== undefined && this.#inbound === 'behind';
   }
 
   get isAsking(): boolean {
@@ -79,14 +79,14 @@ export class Session {
     this.#send({ type: 'join' });
   }
 
-  begin(hub: Hub): void {
-    if (this.#hub !== undefined) return;
-    this.#hub = hub;
+  begin(loaded: LoadedDocument): void {
+    if (this.#loaded !== undefined) return;
+    this.#loaded = loaded;
     this.#answerIfDue();
   }
 
   ask(): void {
-    const vector = Y.encodeStateVector((this.#hub as Hub).copy.doc);
+    const vector = Y.encodeStateVector((this.#loaded as LoadedDocument).copy.doc);
     this.#inbound = 'asked';
     // An empty vector asks for everything.
     this.#send({ type: 'step1', bytes: vector.length < maxFrameBytes - 1024 ? vector : Uint8Array.of(0) });
@@ -109,7 +109,7 @@ export class Session {
     const { wire } = this.#parts;
     this.#hasSentSincePing = true;
     if (this.#outbound === 'live') {
-      if (frame === undefined || wire.isCrowded) this.#fallSilent();
+      if (frame === undefined || wire.isCongested) this.#fallSilent();
       else wire.send(frame);
     } else if (this.#outbound === 'answering' && this.#backlog !== undefined) {
       this.#backlog.bytes += frame?.length ?? Number.POSITIVE_INFINITY;
@@ -121,8 +121,8 @@ export class Session {
   /** Returns false if there is no room. The peer then gets all states when there is. */
   sendState(frame: Uint8Array): boolean {
     const { wire } = this.#parts;
-    if (wire.isCrowded) {
-      wire.onRoom(this.#sendStates);
+    if (wire.isCongested) {
+      wire.onDrain(this.#sendStates);
       return false;
     }
     wire.send(frame);
@@ -174,7 +174,7 @@ export class Session {
         this.#parts.onChange();
         break;
       case 'awareness':
-        this.#hub?.takeState(frame.state, this);
+        this.#loaded?.takeState(frame.state, this);
         break;
       case 'ping':
         this.#pongOwed = frame.number;
@@ -188,7 +188,7 @@ export class Session {
   }
 
   #apply(update: Uint8Array): boolean {
-    const outcome = (this.#hub as Hub).copy.apply(update, this);
+    const outcome = (this.#loaded as LoadedDocument).copy.apply(update, this);
     if (outcome.status === 'applied') return true;
     if (outcome.status === 'malformed') this.#refuse('malformed update');
     // An update that waits for others came from an earlier session. A new one fetches what is missing.
@@ -203,14 +203,14 @@ export class Session {
 
   #answerIfDue(): void {
     const { wire } = this.#parts;
-    if (this.#hub === undefined || this.#vector === undefined) return;
+    if (this.#loaded === undefined || this.#vector === undefined) return;
     this.#outbound = 'due';
     // A small document need not wait for a large one.
-    if (this.#hub.copy.bytes > pieceBytes / 2 || wire.isCrowded) {
+    if (this.#loaded.copy.bytes > pieceBytes / 2 || wire.isCongested) {
       wire.answer(this.#answer);
       return;
     }
-    const bytes = this.#hub.copy.diff(this.#vector);
+    const bytes = this.#loaded.copy.diff(this.#vector);
     if (bytes === undefined || bytes.length > pieceBytes) wire.answer(this.#answer);
     else {
       wire.withdraw(this.#answer);
@@ -229,7 +229,7 @@ export class Session {
   readonly #answer: Answer = {
     name: () => this.#parts.name,
     begin: () => {
-      const bytes = (this.#hub as Hub).copy.diff(this.#vector);
+      const bytes = (this.#loaded as LoadedDocument).copy.diff(this.#vector);
       this.#beginAnswer();
       if (bytes === undefined) this.#refuse('malformed state vector');
       return bytes;
@@ -252,7 +252,7 @@ export class Session {
 
   readonly #sendStates = (): void => {
     if (this.#hasEnded) return;
-    for (const state of this.#hub?.presence.all() ?? []) {
+    for (const state of this.#loaded?.presence.all() ?? []) {
       if (state.owner === this.peer) continue;
       if (!this.sendState(encodeFrame(this.#parts.name, { type: 'awareness', state }))) return;
     }

@@ -74,9 +74,9 @@ export class Accuser {
   retract(peer: NodeId): void {
     const { view } = this.#on;
     const member = view.get(peer);
-    const condemned = member?.state === 'unreachable' || member?.state === 'removed';
-    if (!condemned && !this.#isOver(peer)) {
-      this.pardon(peer);
+    const isDown = member?.state === 'unreachable' || member?.state === 'removed';
+    if (!isDown && !this.#isOver(peer)) {
+      this.forget(peer);
       return;
     }
     this.#findings.delete(peer);
@@ -87,7 +87,7 @@ export class Accuser {
    * Deletes accusations against past incarnations, after a delay. Without the delay, a node could receive the deletion
    * before the new incarnation, and consider the old one alive again.
    */
-  tidy(): void {
+  prune(): void {
     const { view, clock, detector } = this.#on;
     for (const id of view.unanswering()) {
       // The detector no longer probes this node, so the finding is stale. With a verdict, it stays until the node is
@@ -98,16 +98,16 @@ export class Accuser {
     }
     for (const accused of [...view.ownAccused()]) {
       const since = view.get(accused)?.since ?? 0;
-      if (this.#isOver(accused) && clock.wallNow() - since >= voidForMs) this.pardon(accused);
+      if (this.#isOver(accused) && clock.wallNow() - since >= voidForMs) this.forget(accused);
     }
-    // The view reports no change when it forgets a removed member, so `pardon` is not called for it.
+    // The view reports no change when it forgets a removed member, so `forget` is not called for it.
     for (const id of this.#findings.keys()) {
       if (view.get(id) === undefined && detector.status(id) === undefined) this.#findings.delete(id);
     }
     // Accusations against a forgotten member stay, so that it refutes them if it returns. But other nodes accept only a
     // limited number.
     const strays = [...view.ownAccused()].filter((id) => view.get(id) === undefined);
-    for (const id of strays.slice(0, -maxStrays)) this.pardon(id);
+    for (const id of strays.slice(0, -maxStrays)) this.forget(id);
   }
 
   /** Reports whether this node's accusation refers to a past incarnation of the accused. */
@@ -122,7 +122,7 @@ export class Accuser {
    * Deletes the finding and the accusation immediately. Used if there is no verdict, or the node has left or is
    * forgotten.
    */
-  pardon(peer: NodeId): void {
+  forget(peer: NodeId): void {
     const { view, feeds } = this.#on;
     this.#findings.delete(peer);
     view.setUnanswering(peer, false);

@@ -110,20 +110,20 @@ export class CapacityMeter {
     const { free } = this;
     const { clock, announce, fixed } = this.#options;
     if (free === undefined) return;
-    const said = this.#announced;
-    const isNews =
-      said === undefined ||
-      hasChanged(free.cpu, said.cpu, leastCpu) ||
-      hasChanged(free.memoryMB, said.memoryMB, leastMemoryMB);
-    if (!isNews || clock.now() < this.#announcedAt + pauseMs) return;
+    const last = this.#announced;
+    const isDifferent =
+      last === undefined ||
+      hasChanged(free.cpu, last.cpu, leastCpu) ||
+      hasChanged(free.memoryMB, last.memoryMB, leastMemoryMB);
+    if (!isDifferent || clock.now() < this.#announcedAt + pauseMs) return;
     this.#announced = free;
     this.#announcedAt = clock.now();
     announce({ ...fixed, ...free });
   }
 }
 
-function hasChanged(now: number, said: number, least: number): boolean {
-  return Math.abs(now - said) > share * Math.max(said, least);
+function hasChanged(now: number, last: number, least: number): boolean {
+  return Math.abs(now - last) > share * Math.max(last, least);
 }
 
 function smoothed(before: number | undefined, now: number): number {

@@ -48,8 +48,8 @@ export function answerCheckups({ network, clock, membership }: CheckupParts): vo
   const answer = async (channel: Channel): Promise<void> => {
     channel.send(encodeValue(Math.floor(clock.wallNow())));
     const addresses = directOnes(membership.get(channel.peer)?.addresses ?? []).slice(0, maxAddresses);
-    const looked = await Promise.all(addresses.map((address) => checkPort(network, address)));
-    channel.send(encodeValue(looked.filter((check) => check !== undefined)));
+    const checks = await Promise.all(addresses.map((address) => checkPort(network, address)));
+    channel.send(encodeValue(checks.filter((check) => check !== undefined)));
     await channel.close();
   };
   network.handle(checkupProtocol, { maxFrameBytes, maxInboundPerPeer: 1 }, (channel) => {

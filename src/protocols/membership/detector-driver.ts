@@ -109,7 +109,7 @@ export class DetectorDriver {
   }
 
   /** Removes the short keys of forgotten members. */
-  tidy(): void {
+  prune(): void {
     for (const [key, id] of this.#byTarget) if (this.#host.get(id) === undefined) this.#byTarget.delete(key);
   }
 

@@ -74,7 +74,7 @@ export interface SelfEntry {
   readonly left: boolean;
 }
 
-export interface StandingAccusation extends Accusation {
+export interface ActiveAccusation extends Accusation {
   /**
    * The accuser's incarnation when it last confirmed the accusation. If outdated, the accuser has been accused itself
    * since.
@@ -97,7 +97,7 @@ export function selfValue(info: MemberInfo, left: boolean): Value {
   return { ...info, left };
 }
 
-export function accusationValue(accusation: StandingAccusation): Value {
+export function accusationValue(accusation: ActiveAccusation): Value {
   const { incarnation, accuserIncarnation, evidence, at, detail } = accusation;
   return { incarnation, accuserIncarnation, evidence, at, detail: detail.slice(0, entryLimits.detailLength) };
 }
@@ -114,7 +114,7 @@ export function parseSelf(author: NodeId, value: Value): SelfEntry | undefined {
   return { info: { ...info, addresses }, left };
 }
 
-export function parseAccusation(accuser: NodeId, accused: NodeId, value: Value): StandingAccusation | undefined {
+export function parseAccusation(accuser: NodeId, accused: NodeId, value: Value): ActiveAccusation | undefined {
   const parsed = v.safeParse(accusationSchema, value);
   return parsed.success && accuser !== accused ? { accuser, accused, ...parsed.output } : undefined;
 }
@@ -125,8 +125,8 @@ export const isAddress = (value: unknown): value is string => v.is(address, valu
 export function formerMembers(feeds: readonly FormerFeed[], self: NodeId): Map<NodeId, SelfEntry> {
   const members = new Map<NodeId, SelfEntry>();
   for (const { author, store, entries } of feeds) {
-    const said = store === 'members' && author !== self ? parseSelf(author, entries.get(selfKey)) : undefined;
-    if (said !== undefined && said.info.addresses.length > 0) members.set(author, said);
+    const announced = store === 'members' && author !== self ? parseSelf(author, entries.get(selfKey)) : undefined;
+    if (announced !== undefined && announced.info.addresses.length > 0) members.set(author, announced);
   }
   return members;
 }

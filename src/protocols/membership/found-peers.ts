@@ -30,7 +30,7 @@ export interface FoundPeersPort {
   readonly rng: Rng;
   /** Reports whether a peer is a known, reachable member, which need not be dialled. */
   isMember(peer: NodeId): boolean;
-  onMet(address: string, peer: NodeId): void;
+  onReached(address: string, peer: NodeId): void;
 }
 
 interface Found {
@@ -113,7 +113,7 @@ export class FoundPeers {
   }
 
   async #dial(peer: NodeId, found: Found): Promise<void> {
-    const { network, clock, onMet } = this.#port;
+    const { network, clock, onReached } = this.#port;
     const { signal } = this.#stop;
     let dialled = 0;
     found.attemptsLeft -= 1;
@@ -132,7 +132,7 @@ export class FoundPeers {
       found.dueAt = undefined;
       found.attemptsLeft = maxAttempts;
       found.backoff.reset();
-      if (!signal.aborted) onMet(address, peer);
+      if (!signal.aborted) onReached(address, peer);
       return;
     }
     if (dialled === 0) found.attemptsLeft = 0;

@@ -90,8 +90,8 @@ export class Joiner {
         nobody: () => this.#joined.resolve(),
       },
     );
-    const onMet = (address: string, peer: NodeId): void => this.#onJoined(address, peer);
-    if (options.discovers === true) this.#found = new FoundPeers({ network, clock, rng, isMember, onMet });
+    const onReached = (address: string, peer: NodeId): void => this.#onJoined(address, peer);
+    if (options.discovers === true) this.#found = new FoundPeers({ network, clock, rng, isMember, onReached });
   }
 
   /** The members from the previous run that are not known to have ended. Empty once this node has joined. */
@@ -107,7 +107,7 @@ export class Joiner {
   start(): void {
     this.bootstrap.start();
     this.#found?.start();
-    this.#formerDialled = Promise.all([...this.#former.keys()].slice(0, firstDials).map((peer) => this.lookFor(peer)));
+    this.#formerDialled = Promise.all([...this.#former.keys()].slice(0, firstDials).map((peer) => this.redial(peer)));
   }
 
   stop(): void {
@@ -119,8 +119,8 @@ export class Joiner {
   /** See `MeshMembership.whenJoined`. */
   async whenJoined(signal?: AbortSignal): Promise<void> {
     const { bootstrap, neighbours = [] } = this.#options;
-    const isTold = bootstrap.length + neighbours.length > 0;
-    await untilAborted<unknown>(isTold ? this.#joined.promise : this.#joinedOrAlone(), signal);
+    const hasAddresses = bootstrap.length + neighbours.length > 0;
+    await untilAborted<unknown>(hasAddresses ? this.#joined.promise : this.#joinedOrAlone(), signal);
   }
 
   /** Without addresses, there may be no mesh to join. So this waits only briefly for former members and discovery. */
@@ -133,7 +133,7 @@ export class Joiner {
   }
 
   /** Dials a lost or former member. For a former member that answers, it resolves only once this node has joined. */
-  async lookFor(peer: NodeId): Promise<void> {
+  async redial(peer: NodeId): Promise<void> {
     const outcome = await this.#host.dialer.dial(peer);
     if (!this.#former.has(peer)) return;
     if (!outcome.ok) {
@@ -147,8 +147,8 @@ export class Joiner {
   /** Joins through a member that has connected to this node, if no bootstrap address is left to wait for. */
   onConnected(peer: NodeId): void {
     const addresses = this.bootstrap.status();
-    const isLooking = addresses.length > 0 || (this.#found !== undefined && !this.#hasSynced);
-    if (isLooking && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
+    const isSearching = addresses.length > 0 || (this.#found !== undefined && !this.#hasSynced);
+    if (isSearching && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
     this.bootstrap.onConnected(peer);
   }
 

@@ -25,7 +25,7 @@ import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
 import type { MeshMembershipDependencies, MeshMembershipEvents, MeshMembershipOptions } from './options.ts';
 import { type Announcement, OwnMember } from './own-member.ts';
 import { MembershipView, type ViewChange } from './view.ts';
-import { ViewKeeper } from './view-keeper.ts';
+import { ViewUpdater } from './view-updater.ts';
 import { WatchList } from './watch-list.ts';
 
 /** The interval at which connections and accusations are maintained. */
@@ -48,7 +48,7 @@ export class MeshMembership implements Membership {
   readonly #watchList: WatchList;
   readonly #own: OwnMember;
   readonly #accuser: Accuser;
-  readonly #keeper: ViewKeeper;
+  readonly #updater: ViewUpdater;
   readonly #unsubscribe: (() => void)[] = [];
   #state: 'new' | 'started' | 'left' | 'stopped' = 'new';
   #maintenance: Timer | undefined;
@@ -92,7 +92,7 @@ export class MeshMembership implements Membership {
           ({ accuser, evidence }) => accuser !== this.self && evidence === 'connection-reset',
         ),
       onFinding: (finding) => this.#onFinding(finding),
-      onFindings: () => this.#keeper.recompute(),
+      onFindings: () => this.#updater.recompute(),
       onHangUp: () => this.#noticeMove(),
       onWake: () => this.#noticeIsolation(),
     });
@@ -105,7 +105,7 @@ export class MeshMembership implements Membership {
       incarnation: () => this.#own.incarnation,
       write,
     });
-    this.#keeper = new ViewKeeper({
+    this.#updater = new ViewUpdater({
       feeds,
       view: this.#view,
       clock,
@@ -125,8 +125,8 @@ export class MeshMembership implements Membership {
         onJoined: (address, peer) => this.#events.emit('joined', { address, peer }),
         onJoinFailed: (address, error, final) => this.#events.emit('joinFailed', { address, error, final }),
         onFirstSync: () => {
-          this.#view.believe();
-          this.#keeper.recompute();
+          this.#view.adoptAccusations();
+          this.#updater.recompute();
         },
       },
       options,
@@ -134,7 +134,7 @@ export class MeshMembership implements Membership {
     this.#healer = new Healer(clock, rng, {
       lost: () => this.#lost(),
       chanceOf: (peer) => searchChance(this.#view, this.self, peer),
-      dial: (peer) => void this.#joiner.lookFor(peer),
+      dial: (peer) => void this.#joiner.redial(peer),
     });
     this.#watchList = new WatchList(this.#view, this.self, clock, (subjects) =>
       this.#driver.step({ type: 'subjects', subjects }),
@@ -161,7 +161,7 @@ export class MeshMembership implements Membership {
 
   heardFrom(peer: NodeId): void {
     this.#links.used(peer, this.#clock.now());
-    if (this.#driver.detector.hearingIsNews(peer)) this.#driver.step({ type: 'heard', peer });
+    if (this.#driver.detector.needsHeartbeat(peer)) this.#driver.step({ type: 'heard', peer });
   }
 
   on<K extends keyof MeshMembershipEvents>(type: K, listener: (event: MeshMembershipEvents[K]) => void): () => void {
@@ -201,9 +201,9 @@ export class MeshMembership implements Membership {
       this.#network.on('moved', () => this.#own.announceAddresses()),
     );
     for (const peer of this.#network.peers()) this.#onConnected(peer);
-    this.#keeper.start();
+    this.#updater.start();
     if (!this.#own.announceAddresses()) this.#own.announce({});
-    this.#keeper.recompute();
+    this.#updater.recompute();
     this.#joiner.start();
     if (this.#joiner.former.size > 0) this.#healer.retrySoon();
     this.#driver.step({ type: 'tick', lateMs: 0 });
@@ -245,7 +245,7 @@ export class MeshMembership implements Membership {
   async leave(): Promise<void> {
     if (this.#state !== 'started') return;
     this.#state = 'left';
-    this.#own.sayGoodbye();
+    this.#own.announceLeaving();
     await this.#options.flush?.();
   }
 
@@ -259,7 +259,7 @@ export class MeshMembership implements Membership {
     this.#dialer.stop();
     this.#watchList.stop();
     this.#driver.stop();
-    this.#keeper.stop();
+    this.#updater.stop();
     this.#maintenance?.cancel();
   }
 
@@ -285,12 +285,12 @@ export class MeshMembership implements Membership {
   #onConnected(peer: NodeId): void {
     this.#links.connected(peer);
     this.#dialer.found(peer);
-    this.#view.met(peer);
+    this.#view.onConnected(peer);
     this.#driver.step({ type: 'connected', peer });
     if (this.#view.isUnanswering(peer)) this.#accuser.retract(peer);
     const state = this.get(peer)?.state;
     if (state === 'unreachable' || state === 'removed') this.#healer.retrySoon();
-    this.#keeper.recompute();
+    this.#updater.recompute();
     this.#joiner.onConnected(peer);
   }
 
@@ -314,7 +314,7 @@ export class MeshMembership implements Membership {
     const isolated = this.#driver.isCutOff(this.#view.isolated);
     if (isolated === this.#view.isolated) return;
     this.#view.setIsolated(isolated);
-    this.#keeper.recompute();
+    this.#updater.recompute();
   }
 
   // The view.
@@ -333,7 +333,7 @@ export class MeshMembership implements Membership {
       if (state !== 'alive' && state !== 'suspect') this.#joiner.bootstrap.retrySoon();
     }
     if (renewed && id !== this.self) this.#driver.step({ type: 'refuted', peer: id });
-    if (state === 'left' || this.get(id) === undefined) this.#accuser.pardon(id);
+    if (state === 'left' || this.get(id) === undefined) this.#accuser.forget(id);
     this.#events.emit('change', { member, previous });
   }
 
@@ -381,9 +381,9 @@ export class MeshMembership implements Membership {
     const gossiping = gossipPeers(this.#view, this.self);
     // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
-    this.#accuser.tidy();
-    this.#driver.tidy();
-    this.#keeper.recompute();
+    this.#accuser.prune();
+    this.#driver.prune();
+    this.#updater.recompute();
     const needed = new Set([
       ...observers,
       ...this.#watchList.wanted,

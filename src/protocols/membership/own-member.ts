@@ -34,7 +34,7 @@ export class OwnMember {
     this.#say(false);
   }
 
-  sayGoodbye(): void {
+  announceLeaving(): void {
     this.#say(true);
   }
 

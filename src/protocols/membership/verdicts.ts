@@ -17,20 +17,20 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Rings } from '../../p2p/detector/rings.ts';
-import type { StandingAccusation } from './entries.ts';
+import type { ActiveAccusation } from './entries.ts';
 
 /** Further accusations by one author are ignored. A node normally observes about five others. */
 const maxAccusationsPerAuthor = 256;
 
 /** All accusations in the feeds, including those against past incarnations and unknown nodes. */
 class Accusations {
-  readonly #byAccused = new Map<NodeId, Map<NodeId, StandingAccusation>>();
+  readonly #byAccused = new Map<NodeId, Map<NodeId, ActiveAccusation>>();
   readonly #byAccuser = new Map<NodeId, Set<NodeId>>();
 
   /** Sets an accusation, or deletes it if undefined. Returns false, without effect, if the accuser has too many. */
-  set(accuser: NodeId, accused: NodeId, accusation: StandingAccusation | undefined): boolean {
+  set(accuser: NodeId, accused: NodeId, accusation: ActiveAccusation | undefined): boolean {
     const mine = this.#byAccuser.get(accuser) ?? new Set();
-    const others = this.#byAccused.get(accused) ?? new Map<NodeId, StandingAccusation>();
+    const others = this.#byAccused.get(accused) ?? new Map<NodeId, ActiveAccusation>();
     if (accusation === undefined) {
       mine.delete(accused);
       if (mine.size === 0) this.#byAccuser.delete(accuser);
@@ -44,11 +44,11 @@ class Accusations {
     return true;
   }
 
-  get(accuser: NodeId, accused: NodeId): StandingAccusation | undefined {
+  get(accuser: NodeId, accused: NodeId): ActiveAccusation | undefined {
     return this.#byAccused.get(accused)?.get(accuser);
   }
 
-  against(accused: NodeId): StandingAccusation[] {
+  against(accused: NodeId): ActiveAccusation[] {
     return [...(this.#byAccused.get(accused)?.values() ?? [])];
   }
 
@@ -102,7 +102,7 @@ export class Verdicts {
   }
 
   /** Returns the accusations against the current incarnation of `id`. */
-  standing(id: NodeId): StandingAccusation[] {
+  active(id: NodeId): ActiveAccusation[] {
     const member = this.#members.get(id);
     if (member === undefined || member.left) return [];
     return this.accusations.against(id).filter(({ incarnation }) => incarnation === member.info.incarnation);
@@ -110,31 +110,31 @@ export class Verdicts {
 
   /** Returns the verdict on another member that has not left, if any. `former` is the previous verdict. */
   judge(id: NodeId, incarnation: number, former: Verdict | undefined): Verdict | undefined {
-    const standing = this.standing(id);
+    const active = this.active(id);
     const isSame = former?.incarnation === incarnation;
-    return (isSame ? this.#uphold(id, former, standing) : undefined) ?? this.#reach(id, incarnation, standing);
+    return (isSame ? this.#keepVerdict(id, former, active) : undefined) ?? this.#reach(id, incarnation, active);
   }
 
   /** Reports whether a witness accuses the member. */
-  isDoubted(id: NodeId): boolean {
-    const standing = this.standing(id);
-    if (standing.length === 0) return false;
+  isAccused(id: NodeId): boolean {
+    const active = this.active(id);
+    if (active.length === 0) return false;
     const { witnesses } = this.#witnesses(id);
-    return standing.some((accusation) => this.#isCurrent(accusation) && witnesses.includes(accusation.accuser));
+    return active.some((accusation) => this.#isCurrent(accusation) && witnesses.includes(accusation.accuser));
   }
 
   undecided(id: NodeId): Undecided {
     const { witnesses, short } = this.#witnesses(id);
-    const voted = new Set(this.standing(id).map(({ accuser }) => accuser));
+    const voted = new Set(this.active(id).map(({ accuser }) => accuser));
     return { id, waitingFor: witnesses.filter((witness) => !voted.has(witness)), needsOwnEvidence: short };
   }
 
   /** Returns the existing verdict if enough of its votes remain. */
-  #uphold(id: NodeId, verdict: Verdict, standing: readonly StandingAccusation[]): Verdict | undefined {
+  #keepVerdict(id: NodeId, verdict: Verdict, active: readonly ActiveAccusation[]): Verdict | undefined {
     if (verdict.short && !this.#deniedByUs(id)) return undefined;
     const observers = this.rings.observersOf(id);
     const votes = new Set<NodeId>();
-    for (const accusation of standing) {
+    for (const accusation of active) {
       const { accuser } = accusation;
       // An observer that accuses the member later also counts.
       const joins = observers.includes(accuser) && this.#isCurrent(accusation);
@@ -144,10 +144,10 @@ export class Verdicts {
     return votes.size >= verdict.needed ? { ...verdict, votes } : undefined;
   }
 
-  #reach(id: NodeId, incarnation: number, standing: readonly StandingAccusation[]): Verdict | undefined {
-    if (standing.length === 0 && !this.unanswering.has(id)) return undefined;
+  #reach(id: NodeId, incarnation: number, active: readonly ActiveAccusation[]): Verdict | undefined {
+    if (active.length === 0 && !this.unanswering.has(id)) return undefined;
     const { witnesses, needed, short } = this.#witnesses(id);
-    const current = standing.filter((accusation) => this.#isCurrent(accusation));
+    const current = active.filter((accusation) => this.#isCurrent(accusation));
     const votes = new Set(current.map(({ accuser }) => accuser).filter((accuser) => witnesses.includes(accuser)));
     if (short) {
       if (!this.#deniedByUs(id)) return undefined;
@@ -175,7 +175,7 @@ export class Verdicts {
     return member !== undefined && this.accusations.get(this.#self, id)?.incarnation === member.info.incarnation;
   }
 
-  #isCurrent({ accuser, accuserIncarnation }: StandingAccusation): boolean {
+  #isCurrent({ accuser, accuserIncarnation }: ActiveAccusation): boolean {
     const incarnation = this.#members.get(accuser)?.info.incarnation;
     if (incarnation === undefined || incarnation <= accuserIncarnation) return incarnation === accuserIncarnation;
     const doubts = this.accusations.against(accuser).filter((doubt) => doubt.incarnation >= accuserIncarnation);

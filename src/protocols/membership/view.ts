@@ -15,14 +15,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { Rings } from '../../p2p/detector/rings.ts';
-import {
-  accusedOfKey,
-  parseAccusation,
-  parseSelf,
-  type SelfEntry,
-  type StandingAccusation,
-  selfKey,
-} from './entries.ts';
+import { type ActiveAccusation, accusedOfKey, parseAccusation, parseSelf, type SelfEntry, selfKey } from './entries.ts';
 import type { Member, MemberInfo, MemberState } from './membership.ts';
 import { NodeNames } from './names.ts';
 import { type Undecided, type Verdict, Verdicts } from './verdicts.ts';
@@ -51,7 +44,7 @@ export interface ViewChange {
 interface Entry {
   info: MemberInfo;
   /** The info from which `member` was last built. */
-  told: MemberInfo;
+  builtFrom: MemberInfo;
   left: boolean;
   /**
    * Undefined if there is no verdict. `isolation`: the member is unreachable only because this node is isolated.
@@ -73,7 +66,7 @@ export class MembershipView {
   readonly #dirty = new Set<NodeId>();
   readonly #renewed = new Set<NodeId>();
   /** The members that were already accused when this node joined, with their incarnations at that time. */
-  readonly #hearsay = new Map<NodeId, number>();
+  readonly #adopted = new Map<NodeId, number>();
   /** Members added (`#fresh`) and removed (`#forgotten`) since the last `settle`. */
   readonly #fresh = new Set<NodeId>();
   readonly #forgotten = new Map<NodeId, Entry>();
@@ -103,13 +96,13 @@ export class MembershipView {
   }
 
   /** Returns the accusations against the current incarnation of `of`, or of all members. */
-  accusations(of?: NodeId): StandingAccusation[] {
+  accusations(of?: NodeId): ActiveAccusation[] {
     const accused = of === undefined ? [...this.#verdicts.accusations.accused()] : [of];
-    return accused.flatMap((id) => this.#verdicts.standing(id));
+    return accused.flatMap((id) => this.#verdicts.active(id));
   }
 
   /** Returns this node's own accusation against `id`, for any incarnation. */
-  ownAccusation(id: NodeId): StandingAccusation | undefined {
+  ownAccusation(id: NodeId): ActiveAccusation | undefined {
     return this.#verdicts.accusations.get(this.#options.self, id);
   }
 
@@ -126,8 +119,8 @@ export class MembershipView {
   }
 
   /** Returns the members that count as unreachable only because they were accused when this node joined. */
-  believed(): NodeId[] {
-    return [...this.#hearsay.keys()].filter((id) => this.#entries.get(id)?.verdict === 'hearsay');
+  adopted(): NodeId[] {
+    return [...this.#adopted.keys()].filter((id) => this.#entries.get(id)?.verdict === 'hearsay');
   }
 
   /** Returns true if the member is unreachable by the votes of its observers, without any finding of this node. */
@@ -182,17 +175,17 @@ export class MembershipView {
    * Marks the currently suspect members as unreachable, until they answer or refute. A node calls this when it has just
    * joined. Otherwise it would list the agents of long-dead nodes until its own probes had failed.
    */
-  believe(): void {
+  adoptAccusations(): void {
     for (const [id, { info, state, left }] of this.#entries) {
       if (left || state !== 'suspect') continue;
-      this.#hearsay.set(id, info.incarnation);
+      this.#adopted.set(id, info.incarnation);
       this.#dirty.add(id);
     }
   }
 
-  /** Records a connection to the member, which overrides `believe`. */
-  met(id: NodeId): void {
-    if (this.#hearsay.delete(id)) this.#dirty.add(id);
+  /** Records a connection to the member, which overrides `adoptAccusations`. */
+  onConnected(id: NodeId): void {
+    if (this.#adopted.delete(id)) this.#dirty.add(id);
   }
 
   /** Records whether this node can reach no other node. */
@@ -254,7 +247,7 @@ export class MembershipView {
   #addEntry(id: NodeId, { info, left }: SelfEntry): void {
     const since = { now: 0, wall: 0 };
     const member = this.#memberOf(id, info, 'alive', since);
-    this.#entries.set(id, { info, told: info, left, verdict: undefined, state: 'alive', since, member });
+    this.#entries.set(id, { info, builtFrom: info, left, verdict: undefined, state: 'alive', since, member });
     this.#renew(id);
     this.#fresh.add(id);
   }
@@ -264,7 +257,7 @@ export class MembershipView {
     this.names.delete(id);
     if (!this.#fresh.delete(id)) this.#forgotten.set(id, entry);
     this.#suspected.delete(id);
-    this.#hearsay.delete(id);
+    this.#adopted.delete(id);
     this.#verdicts.unanswering.delete(id);
     if (this.rings.remove(id)) this.#touchPending();
     this.#dirty.add(id);
@@ -295,7 +288,7 @@ export class MembershipView {
     for (const id of this.#verdicts.accusations.accused()) {
       const entry = this.#entries.get(id);
       if (entry === undefined || id === this.#options.self || entry.left) continue;
-      if (entry.verdict === undefined && this.#verdicts.standing(id).length > 0) pending.push(id);
+      if (entry.verdict === undefined && this.#verdicts.active(id).length > 0) pending.push(id);
     }
     return pending;
   }
@@ -311,9 +304,9 @@ export class MembershipView {
     const verdict = this.#verdicts.judge(id, entry.info.incarnation, former);
     if (verdict !== undefined) return verdict;
     if (this.#isolated) return 'isolation';
-    const isTold = this.#hearsay.get(id) === entry.info.incarnation && this.#verdicts.standing(id).length > 0;
-    if (!isTold) this.#hearsay.delete(id);
-    return isTold ? 'hearsay' : undefined;
+    const isAdopted = this.#adopted.get(id) === entry.info.incarnation && this.#verdicts.active(id).length > 0;
+    if (!isAdopted) this.#adopted.delete(id);
+    return isAdopted ? 'hearsay' : undefined;
   }
 
   #setVerdict(id: NodeId, verdict: Entry['verdict']): void {
@@ -346,8 +339,8 @@ export class MembershipView {
       entry.state = state;
       entry.since = moment;
     }
-    if (!isFresh && previous === state && entry.told === entry.info) return;
-    entry.told = entry.info;
+    if (!isFresh && previous === state && entry.builtFrom === entry.info) return;
+    entry.builtFrom = entry.info;
     entry.member = this.#memberOf(id, entry.info, state, entry.since);
     changes.push({ member: entry.member, previous, renewed });
   }
@@ -362,7 +355,7 @@ export class MembershipView {
     }
     if (id === this.#options.self) return 'alive';
     if (this.#suspected.has(id)) return 'suspect';
-    return this.#verdicts.isDoubted(id) ? 'suspect' : 'alive';
+    return this.#verdicts.isAccused(id) ? 'suspect' : 'alive';
   }
 
   #isExpired(entry: Entry, moment: Moment): boolean {

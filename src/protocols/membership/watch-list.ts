@@ -21,7 +21,7 @@ const atOnce = 3;
 /** How long the rings must be stable before further neighbours are dialled. */
 const quietMs = 500;
 /** The longest that changing rings can delay those dials. */
-const maxUnrestMs = 3_000;
+const maxUnstableMs = 3_000;
 /** Maximum number of nodes watched because of undecided accusations. */
 const maxConsulted = 16;
 
@@ -34,7 +34,7 @@ export class WatchList {
   #watched = new Set<NodeId>();
   /** What the last reported subjects were computed from. Most changes of the view leave it the same. */
   #basis = '';
-  #unrestSince: number | undefined;
+  #unstableSince: number | undefined;
   #wanted: readonly NodeId[] = [];
   #ringsVersion = -1;
   #timer: Timer | undefined;
@@ -79,11 +79,11 @@ export class WatchList {
 
   #await(): void {
     const now = this.#clock.now();
-    this.#unrestSince ??= now;
-    const delay = Math.min(quietMs, this.#unrestSince + maxUnrestMs - now);
+    this.#unstableSince ??= now;
+    const delay = Math.min(quietMs, this.#unstableSince + maxUnstableMs - now);
     this.#timer?.cancel();
     this.#timer = this.#clock.after(Math.max(0, delay), () => {
-      this.#unrestSince = undefined;
+      this.#unstableSince = undefined;
       const due = [...this.#watched].filter((id) => this.#isDue(id));
       this.#watched = new Set([...this.#view.rings.subjectsOf(this.#self), ...due]);
       this.#updateDetector();
@@ -106,7 +106,7 @@ export class WatchList {
       if (state !== undefined && state !== 'left') ids.add(id);
     }
     // Older members may need this node's vote: it may have restarted, and so withdrawn its earlier one.
-    for (const id of this.#view.believed()) if (this.#view.rings.observersOf(id).includes(this.#self)) ids.add(id);
+    for (const id of this.#view.adopted()) if (this.#view.rings.observersOf(id).includes(this.#self)) ids.add(id);
     const most = ids.size + maxConsulted;
     for (const { id, waitingFor, needsOwnEvidence } of this.#view.undecided()) {
       const consulted = this.#view.ownAccusation(id) === undefined ? [] : waitingFor;

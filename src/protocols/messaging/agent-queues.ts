@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
-import type { AgentBox, Invocation } from './invocation.ts';
+import type { AgentQueue, Invocation } from './invocation.ts';
 import type { AgentLimits, KindRules, MessagingLimits } from './limits.ts';
 import { Mailbox } from './mailbox.ts';
 import type { LocalHandlers, MailboxStatus } from './messaging.ts';
@@ -39,7 +39,7 @@ const retryAfterMs = 30_000;
 const limitNames: OptionNames<Current<AgentLimits, 'setAgentLimits'>> = { concurrency: true, mailboxSize: true };
 
 export class AgentQueues {
-  readonly boxes = new Map<AgentId, AgentBox>();
+  readonly byAgent = new Map<AgentId, AgentQueue>();
   readonly #options: AgentQueuesOptions;
   readonly #agentLimits = new Map<AgentId, AgentLimits>();
 
@@ -47,19 +47,19 @@ export class AgentQueues {
     this.#options = options;
   }
 
-  of(agent: AgentId): AgentBox {
-    return this.boxes.get(agent) ?? this.#newBox(agent);
+  of(agent: AgentId): AgentQueue {
+    return this.byAgent.get(agent) ?? this.#newQueue(agent);
   }
 
   /** Records that an invocation has freed its slot. */
-  onEnded(box: AgentBox, invocation: Invocation): void {
-    leave(box.running, invocation);
-    box.ended += 1;
-    if (box.hanging !== undefined) this.#setHanging(invocation.agent, box, undefined);
+  onEnded(queue: AgentQueue, invocation: Invocation): void {
+    leave(queue.running, invocation);
+    queue.ended += 1;
+    if (queue.hanging !== undefined) this.#setHanging(invocation.agent, queue, undefined);
   }
 
-  forget(agent: AgentId, box: AgentBox): void {
-    if (this.boxes.get(agent) === box) this.boxes.delete(agent);
+  forget(agent: AgentId, queue: AgentQueue): void {
+    if (this.byAgent.get(agent) === queue) this.byAgent.delete(agent);
   }
 
   forgetLimits(agent: AgentId): void {
@@ -68,24 +68,24 @@ export class AgentQueues {
 
   /** Queues new messages to a local agent until it is unregistered. Resolves when none of its handlers is running. */
   async hold(agent: AgentId): Promise<void> {
-    const box = this.of(agent);
-    box.mailbox.isHeld = true;
-    if (box.mailbox.running > 0) await this.rest(agent);
+    const queue = this.of(agent);
+    queue.mailbox.isHeld = true;
+    if (queue.mailbox.running > 0) await this.whenIdle(agent);
   }
 
   /** Resolves when none of the agent's handlers is running. Unless it is held, its mailbox is then empty. */
-  rest(agent: AgentId): Promise<void> {
-    const box = this.boxes.get(agent);
-    return box?.mailbox.running ? new Promise((resolve) => box.onRest.push(resolve)) : Promise.resolve();
+  whenIdle(agent: AgentId): Promise<void> {
+    const queue = this.byAgent.get(agent);
+    return queue?.mailbox.running ? new Promise((resolve) => queue.onIdle.push(resolve)) : Promise.resolve();
   }
 
   progressOf(agent: AgentId): MailboxProgress {
-    const box = this.boxes.get(agent);
-    return { isBusy: box?.mailbox.idle === false, ended: box?.ended ?? 0 };
+    const queue = this.byAgent.get(agent);
+    return { isBusy: queue?.mailbox.idle === false, ended: queue?.ended ?? 0 };
   }
 
   mailboxes(): MailboxStatus[] {
-    return [...this.boxes].map(([agent, { mailbox }]) => ({
+    return [...this.byAgent].map(([agent, { mailbox }]) => ({
       agent,
       running: mailbox.running,
       queued: mailbox.queued,
@@ -105,26 +105,26 @@ export class AgentQueues {
       }
     }
     this.#agentLimits.set(agent, limits);
-    const box = this.boxes.get(agent);
-    if (box === undefined) return;
-    if (box.mailbox.idle) this.boxes.delete(agent);
-    else box.stale = true;
+    const queue = this.byAgent.get(agent);
+    if (queue === undefined) return;
+    if (queue.mailbox.idle) this.byAgent.delete(agent);
+    else queue.stale = true;
   }
 
   watch(invocation: Invocation): void {
-    invocation.endedBefore = invocation.box?.ended ?? 0;
+    invocation.endedBefore = invocation.queue?.ended ?? 0;
     invocation.arm(invocation.deadlineAt + hangingAfterMs);
   }
 
   stillRuns(invocation: Invocation): void {
-    const { agent, box } = invocation;
-    if (box === undefined || this.#options.handlers.get(agent) !== invocation.handler) return;
-    if (box.hanging === undefined) {
-      if (box.ended > invocation.endedBefore) return;
-      this.#setHanging(agent, box, invocation);
-    } else if (box.hanging !== invocation) return;
-    else if (box.mailbox.running < box.mailbox.concurrency) {
-      this.#setHanging(agent, box, undefined);
+    const { agent, queue } = invocation;
+    if (queue === undefined || this.#options.handlers.get(agent) !== invocation.handler) return;
+    if (queue.hanging === undefined) {
+      if (queue.ended > invocation.endedBefore) return;
+      this.#setHanging(agent, queue, invocation);
+    } else if (queue.hanging !== invocation) return;
+    else if (queue.mailbox.running < queue.mailbox.concurrency) {
+      this.#setHanging(agent, queue, undefined);
       return;
     }
     invocation.arm(this.#options.clock.now() + retryAfterMs);
@@ -149,42 +149,42 @@ export class AgentQueues {
 
   #keptBytes(agent: AgentId, sender: NodeId): number {
     let bytes = 0;
-    for (const { answered, callerNode, memoryBytes } of this.boxes.get(agent)?.running ?? []) {
+    for (const { answered, callerNode, memoryBytes } of this.byAgent.get(agent)?.running ?? []) {
       if (answered && senderOf(callerNode) === sender) bytes += memoryBytes;
     }
     return bytes;
   }
 
-  #newBox(agent: AgentId): AgentBox {
+  #newQueue(agent: AgentId): AgentQueue {
     const own = this.#agentLimits.get(agent);
     const ofKind = this.#options.rulesOfKind(agent);
     const limit = (name: 'concurrency' | 'mailboxSize'): number =>
       own?.[name] ?? ofKind?.[name] ?? this.#options.limits[name];
-    const box: AgentBox = {
+    const queue: AgentQueue = {
       mailbox: new Mailbox(limit('concurrency'), limit('mailboxSize')),
       admits: ofKind?.admits,
       running: [],
       stale: false,
       ended: 0,
       hanging: undefined,
-      onRest: [],
+      onIdle: [],
     };
-    this.boxes.set(agent, box);
-    return box;
+    this.byAgent.set(agent, queue);
+    return queue;
   }
 
-  #setHanging(agent: AgentId, box: AgentBox, hanging: Invocation | undefined): void {
-    box.hanging = hanging;
+  #setHanging(agent: AgentId, queue: AgentQueue, hanging: Invocation | undefined): void {
+    queue.hanging = hanging;
     this.#options.handlers.setHanging(agent, hanging !== undefined);
   }
 }
 
 function leave(running: Invocation[], invocation: Invocation): void {
-  const { place } = invocation;
-  if (place < 0) return;
-  invocation.place = -1;
+  const { index } = invocation;
+  if (index < 0) return;
+  invocation.index = -1;
   const last = running.pop() as Invocation;
   if (last === invocation) return;
-  running[place] = last;
-  last.place = place;
+  running[index] = last;
+  last.index = index;
 }

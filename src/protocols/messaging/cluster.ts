@@ -73,7 +73,7 @@ const gone: ReadonlySet<MemberState> = new Set<MemberState>(['unreachable', 'rem
 /** The sustained rate of stray replies that a peer may send. The burst size is the limit of calls in flight to it. */
 const straysPerSecond = 1_000;
 /** How long shutdown waits for callers to close their channels, in milliseconds. */
-const farewellMs = 1_000;
+const closeTimeoutMs = 1_000;
 
 export class ClusterMessaging extends LocalMessaging {
   readonly #options: ClusterMessagingOptions;
@@ -148,7 +148,7 @@ export class ClusterMessaging extends LocalMessaging {
     const left = await drained;
     if (this.#inbound.size > 0 && signal?.aborted !== true) {
       this.#allClosed = Promise.withResolvers();
-      await within(this.clock, farewellMs, this.#allClosed.promise);
+      await within(this.clock, closeTimeoutMs, this.#allClosed.promise);
     }
     return left;
   }
@@ -329,7 +329,7 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   #follow(call: RemoteCall, from: NodeId, hint: string | undefined): PeerLink | 'here' | undefined {
-    if (call.outgoing.claim !== undefined) return undefined; // Its line sends it again, in order.
+    if (call.outgoing.claim !== undefined) return undefined; // Its queue sends it again, in order.
     if (this.dispatcher.has(call.outgoing.agent)) return 'here';
     const node = this.#whereTo(call.outgoing.agent, from, hint);
     return node === undefined ? undefined : this.#link(node);

@@ -11,7 +11,7 @@ import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
-import type { AgentBox, Invocation } from './invocation.ts';
+import type { AgentQueue, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
 import type { InputSchemas, LocalHandlers, Messaging } from './messaging.ts';
 import { findMethod } from './methods.ts';
@@ -111,15 +111,15 @@ export class Dispatcher implements RunHost {
     if (schemas !== undefined && !this.#check(invocation, schemas)) return;
     invocation.handler = handler;
     invocation.run = method;
-    const box = this.queues.of(invocation.agent);
-    if (box.admits?.(invocation.agent, invocation.claim) === false) {
+    const queue = this.queues.of(invocation.agent);
+    if (queue.admits?.(invocation.agent, invocation.claim) === false) {
       this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
       return;
     }
-    invocation.box = box;
-    switch (box.mailbox.offer(invocation)) {
+    invocation.queue = queue;
+    switch (queue.mailbox.offer(invocation)) {
       case 'full':
-        this.#refuse(invocation, rejected(invocation.agent, 'mailbox-full', { queued: box.mailbox.queued }));
+        this.#refuse(invocation, rejected(invocation.agent, 'mailbox-full', { queued: queue.mailbox.queued }));
         return;
       case 'wait':
         this.#active += 1;
@@ -128,7 +128,7 @@ export class Dispatcher implements RunHost {
         return;
       case 'run':
         this.#active += 1;
-        if (direct) this.context.run(this.#run, this, box, invocation);
+        if (direct) this.context.run(this.#run, this, queue, invocation);
         else this.#schedule(invocation);
     }
   }
@@ -159,7 +159,7 @@ export class Dispatcher implements RunHost {
   }
 
   /** Runs the message after its asynchronous validation has passed. The message keeps its slot in the meantime. */
-  async #runWhenChecked(box: AgentBox, invocation: Invocation, verdict: Promise<StandardSchemaV1.Result<unknown>>) {
+  async #runWhenChecked(queue: AgentQueue, invocation: Invocation, verdict: Promise<StandardSchemaV1.Result<unknown>>) {
     invocation.phase = 'scheduled';
     invocation.verdict = undefined;
     invocation.arm();
@@ -171,13 +171,13 @@ export class Dispatcher implements RunHost {
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, invocation.method, error));
     }
-    this.#free(box, invocation);
+    this.#free(queue, invocation);
   }
 
   /** Removes a queued message that was cancelled or has expired. */
   withdraw(invocation: Invocation): void {
     if (invocation.withdrawn) return;
-    invocation.box?.mailbox.withdraw(invocation);
+    invocation.queue?.mailbox.withdraw(invocation);
     invocation.end();
     this.#ended();
   }
@@ -195,13 +195,13 @@ export class Dispatcher implements RunHost {
   /** Fails all queued and running messages, and aborts the signals of their handlers. */
   stop(): void {
     this.#draining = true;
-    for (const [agent, box] of this.queues.boxes) {
-      for (const waiting of box.mailbox.clear()) {
+    for (const [agent, queue] of this.queues.byAgent) {
+      for (const waiting of queue.mailbox.clear()) {
         waiting.end();
         waiting.giveUp('stopped');
         this.#ended();
       }
-      for (const running of [...box.running]) {
+      for (const running of [...queue.running]) {
         running.abort(unknownOutcome(agent, 'stopped'));
         running.giveUp('stopped');
         running.disarm();
@@ -233,65 +233,65 @@ export class Dispatcher implements RunHost {
     this.#ready = [];
     for (let index = 0; index < ready.length; index++) {
       const invocation = ready[index] as Invocation;
-      const box = invocation.box as AgentBox;
-      if (invocation.answered) this.#free(box, invocation);
+      const queue = invocation.queue as AgentQueue;
+      if (invocation.answered) this.#free(queue, invocation);
       else if (this.#handlers.get(invocation.agent) !== invocation.handler) {
         this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
-        this.#free(box, invocation);
-      } else this.context.run(this.#run, this, box, invocation);
+        this.#free(queue, invocation);
+      } else this.context.run(this.#run, this, queue, invocation);
     }
   };
 
-  #run(box: AgentBox, invocation: Invocation): void {
+  #run(queue: AgentQueue, invocation: Invocation): void {
     if (invocation.verdict !== undefined) {
-      void this.#runWhenChecked(box, invocation, invocation.verdict);
+      void this.#runWhenChecked(queue, invocation, invocation.verdict);
       return;
     }
     invocation.phase = 'running';
-    invocation.place = box.running.push(invocation) - 1;
+    invocation.index = queue.running.push(invocation) - 1;
     this.counters.invocations += 1;
     try {
       const { begin } = this.#options;
       const result = begin === undefined ? invocation.runHandler() : runTraced(invocation, begin(invocation));
       if (!isThenable(result)) {
-        this.#succeeded(box, invocation, result);
+        this.#succeeded(queue, invocation, result);
         return;
       }
       if (!invocation.isTimed) invocation.arm();
       result.then(
-        (value) => this.#succeeded(box, invocation, value),
-        (error: unknown) => this.#failed(box, invocation, error),
+        (value) => this.#succeeded(queue, invocation, value),
+        (error: unknown) => this.#failed(queue, invocation, error),
       );
     } catch (error) {
-      this.#failed(box, invocation, error);
+      this.#failed(queue, invocation, error);
     }
   }
 
-  #succeeded(box: AgentBox, invocation: Invocation, value: unknown): void {
+  #succeeded(queue: AgentQueue, invocation: Invocation, value: unknown): void {
     if (isAsyncIterable(value)) {
-      this.#streamed(box, invocation, value);
+      this.#streamed(queue, invocation, value);
       return;
     }
     invocation.reply(value);
     invocation.handlerEnded({ value });
-    this.#free(box, invocation);
+    this.#free(queue, invocation);
   }
 
-  #failed(box: AgentBox, invocation: Invocation, thrown: unknown): void {
+  #failed(queue: AgentQueue, invocation: Invocation, thrown: unknown): void {
     this.counters.failures += 1;
     const error = handlerFailed(invocation.agent, invocation.method, thrown);
     invocation.activity?.end(error);
     invocation.fail(error);
     invocation.handlerEnded({ error });
-    this.#free(box, invocation);
+    this.#free(queue, invocation);
   }
 
-  #streamed(box: AgentBox, invocation: Invocation, items: AsyncIterable<unknown>): void {
+  #streamed(queue: AgentQueue, invocation: Invocation, items: AsyncIterable<unknown>): void {
     if (invocation.takesStream && !invocation.answered) {
       invocation.arm();
       invocation.sendStream(items, () => {
         invocation.handlerEnded({ value: undefined });
-        this.#free(box, invocation);
+        this.#free(queue, invocation);
       });
       return;
     }
@@ -299,21 +299,21 @@ export class Dispatcher implements RunHost {
     closeIterable(items).catch((cause: unknown) => this.report(cause, invocation.agent));
     invocation.fail(error);
     invocation.handlerEnded({ error });
-    this.#free(box, invocation);
+    this.#free(queue, invocation);
   }
 
   /** Frees the slot of an invocation, and gives it to the next message in the mailbox. */
-  #free(box: AgentBox, invocation: Invocation): void {
+  #free(queue: AgentQueue, invocation: Invocation): void {
     invocation.disarm();
     invocation.activity?.end();
     invocation.end();
-    this.queues.onEnded(box, invocation);
+    this.queues.onEnded(queue, invocation);
     this.#ended();
-    const next = box.mailbox.finish();
-    if (box.mailbox.running === 0) for (const resolve of box.onRest.splice(0)) resolve();
+    const next = queue.mailbox.finish();
+    if (queue.mailbox.running === 0) for (const resolve of queue.onIdle.splice(0)) resolve();
     if (next !== undefined) this.#schedule(next);
-    else if (box.mailbox.idle && ((box.stale && !box.mailbox.isHeld) || !this.has(invocation.agent))) {
-      this.queues.forget(invocation.agent, box);
+    else if (queue.mailbox.idle && ((queue.stale && !queue.mailbox.isHeld) || !this.has(invocation.agent))) {
+      this.queues.forget(invocation.agent, queue);
     }
   }
 
@@ -328,18 +328,18 @@ export class Dispatcher implements RunHost {
   #onGone(agent: AgentId): void {
     // A single batch may have unregistered the agent and registered it again.
     if (!this.has(agent)) this.queues.forgetLimits(agent);
-    const box = this.queues.boxes.get(agent);
-    if (box === undefined) return;
-    // A handler that still runs keeps the box alive, and the next registration of this id inherits it.
-    box.hanging = undefined;
-    box.mailbox.isHeld = false;
-    box.stale = true;
-    for (const waiting of box.mailbox.clear()) {
+    const queue = this.queues.byAgent.get(agent);
+    if (queue === undefined) return;
+    // A handler that still runs keeps the queue alive, and the next registration of this id inherits it.
+    queue.hanging = undefined;
+    queue.mailbox.isHeld = false;
+    queue.stale = true;
+    for (const waiting of queue.mailbox.clear()) {
       this.#refuse(waiting, rejected(agent, 'agent-gone'));
       this.#ended();
     }
-    for (const running of [...box.running]) running.abort(unknownOutcome(agent, 'agent-gone'));
-    if (box.mailbox.idle) this.queues.forget(agent, box);
+    for (const running of [...queue.running]) running.abort(unknownOutcome(agent, 'agent-gone'));
+    if (queue.mailbox.idle) this.queues.forget(agent, queue);
   }
 }
 

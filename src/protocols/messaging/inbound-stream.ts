@@ -54,7 +54,7 @@ export class InboundStream {
   /** The memory charged for the opening message. */
   #heldBytes = 0;
   /** Set while the stream counts against its peer's quota. */
-  #place: Quota | undefined;
+  #quota: Quota | undefined;
   #isOver = false;
 
   constructor(host: InboundStreamHost, channel: Channel, clock: Clock, onClosed: () => void) {
@@ -162,7 +162,7 @@ export class InboundStream {
       this.fail(rejected(frame.agent, 'stream-limit', { node: this.#host.self }));
       return;
     }
-    this.#place = place;
+    this.#quota = place;
     if (!dispatcher.queues.takeMemory(this.#memory, frame, this.channel.peer)) {
       this.fail(rejected(frame.agent, 'overloaded', { node: this.#host.self }));
       return;
@@ -188,7 +188,7 @@ export class InboundStream {
   #onClose(): void {
     this.#opening.cancel();
     this.#pump.stop();
-    this.#leavePlace();
+    this.#releaseQuota();
     const run = this.#run;
     if (run !== undefined) {
       this.#input.onEnd(unknownOutcome(run.agent, 'connection-lost'));
@@ -207,13 +207,13 @@ export class InboundStream {
     if (!this.channel.closed) this.channel.send(frame);
   }
 
-  #leavePlace(): void {
-    this.#place?.free(1);
-    this.#place = undefined;
+  #releaseQuota(): void {
+    this.#quota?.free(1);
+    this.#quota = undefined;
   }
 
   #close(): void {
-    this.#leavePlace();
+    this.#releaseQuota();
     this.channel.close().catch((error: unknown) => this.#host.dispatcher.report(error, this.#run?.agent ?? ''));
   }
 

@@ -46,7 +46,7 @@ export class InboundChannel {
   readonly #calls = new Map<number, InboundInvocation>();
   /** Casts that were acknowledged and can still be cancelled. A newer cast with the same id replaces the older one. */
   readonly #casts = new Map<number, InboundInvocation>();
-  #told: ReplyHead | undefined;
+  #sentHead: ReplyHead | undefined;
   #paused = false;
 
   constructor(host: InboundHost, channel: Channel, onClosed: () => void) {
@@ -86,10 +86,10 @@ export class InboundChannel {
   headForAnswer(): ReplyHead | undefined {
     const head = this.#host.head();
     if (head === undefined) return undefined;
-    const told = this.#told;
-    if (told !== undefined && told.epoch === head.epoch && told.seq === head.seq) return undefined;
-    this.#told = { epoch: head.epoch, seq: head.seq };
-    return this.#told;
+    const sent = this.#sentHead;
+    if (sent !== undefined && sent.epoch === head.epoch && sent.seq === head.seq) return undefined;
+    this.#sentHead = { epoch: head.epoch, seq: head.seq };
+    return this.#sentHead;
   }
 
   /** Frees the id and the call quota of an invocation that has been answered. */

@@ -51,19 +51,19 @@ export interface InvocationHost {
 }
 
 /** The queued and running invocations of one agent. */
-export interface AgentBox {
+export interface AgentQueue {
   readonly mailbox: Mailbox<Invocation>;
   readonly admits: KindRules['admits'];
-  /** Unordered. Each invocation stores its own index in `place`. */
+  /** Unordered. Each invocation stores its own index in `index`. */
   readonly running: Invocation[];
   /** True if the agent's limits changed while it was busy. */
   stale: boolean;
-  /** The number of invocations that have ended since this box was created. */
+  /** The number of invocations that have ended since this queue was created. */
   ended: number;
   /** The invocation that caused the agent to be marked as hanging, while it is so marked. */
   hanging: Invocation | undefined;
   /** Callbacks to call when no invocation is running any more. */
-  readonly onRest: (() => void)[];
+  readonly onIdle: (() => void)[];
 }
 
 export type Phase = 'new' | 'waiting' | 'scheduled' | 'running' | 'ended';
@@ -87,10 +87,10 @@ export abstract class Invocation implements CallContext, MailboxItem {
   /** On the monotonic clock. Infinity for a stream without an overall deadline. */
   deadlineAt: number;
   phase: Phase = 'new';
-  box: AgentBox | undefined = undefined;
-  /** The index in `box.running`, or -1 if the handler is not running. */
-  place = -1;
-  /** The value of `box.ended` when this invocation was abandoned. */
+  queue: AgentQueue | undefined = undefined;
+  /** The index in `queue.running`, or -1 if the handler is not running. */
+  index = -1;
+  /** The value of `queue.ended` when this invocation was abandoned. */
   endedBefore = 0;
   answered = false;
   withdrawn = false;

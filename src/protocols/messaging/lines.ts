@@ -5,7 +5,7 @@
  * refuses all later ones. So after a refusal the sender collects those too, has the agent woken, and sends them all again
  * in their first order. New messages wait behind them.
  *
- * Invariant: an agent has a line only while a message to it waits here, or is on its way to another node.
+ * Invariant: an agent has a queue only while a message to it waits here, or is on its way to another node.
  */
 
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
@@ -47,15 +47,15 @@ export interface Waker {
   late(agent: AgentId, search: Pick<Search, 'why'>, after: string): QuorateError;
 }
 
-export interface Letter {
+export interface QueuedMessage {
   readonly outgoing: Outgoing;
   /** A `wait` sends nothing. It resolves when the agent is awake. */
-  readonly sort: 'call' | 'cast' | 'wait';
+  readonly kind: 'call' | 'cast' | 'wait';
   readonly resolve: (value: never) => void;
   readonly reject: (error: QuorateError) => void;
 }
 
-export interface LinesHost {
+export interface SendQueuesHost {
   readonly self: NodeId;
   readonly clock: Clock;
   /** Returns how long a message without a deadline may wait, in milliseconds. */
@@ -63,51 +63,51 @@ export interface LinesHost {
   /** Throws if the mesh has stopped or the message was cancelled. */
   readonly checkOpen: (outgoing: Outgoing) => void;
   /** Sends a call or cast to a node. It may throw instead of rejecting. */
-  readonly deliver: (node: NodeId, letter: Letter) => void;
+  readonly deliver: (node: NodeId, queued: QueuedMessage) => void;
 }
 
-interface Line {
+interface SendQueue {
   /** Each with the function that ends its timer. */
-  readonly waiting: Map<Letter, () => void>;
-  readonly flying: Set<Letter>;
+  readonly waiting: Map<QueuedMessage, () => void>;
+  readonly inFlight: Set<QueuedMessage>;
   /** Where the last message went. */
   spot: Spot | undefined;
   isFinding: boolean;
-  /** The turn of the first message that `spot` has refused. */
-  refusedTurn: number;
+  /** The `seq` of the first message that `spot` has refused. */
+  refusedSeq: number;
   why: string | undefined;
-  /** Called when a message has left the line. */
+  /** Called when a message has left the queue. */
   readonly watchers: Set<() => void>;
 }
 
-export class Lines {
+export class SendQueues {
   waker: Waker | undefined;
-  readonly #host: LinesHost;
-  readonly #lines = new Map<AgentId, Line>();
-  #turns = 0;
+  readonly #host: SendQueuesHost;
+  readonly #queues = new Map<AgentId, SendQueue>();
+  #lastSeq = 0;
 
-  constructor(host: LinesHost) {
+  constructor(host: SendQueuesHost) {
     this.#host = host;
   }
 
   /** Whether messages to the agent go through `send`. */
   takes(agent: AgentId): boolean {
-    return this.waker?.mayWake(agent) === true || (this.#lines.size > 0 && this.#lines.has(agent));
+    return this.waker?.mayWake(agent) === true || (this.#queues.size > 0 && this.#queues.has(agent));
   }
 
-  send(letter: Letter): void {
-    const { outgoing } = letter;
+  send(queued: QueuedMessage): void {
+    const { outgoing } = queued;
     const { agent } = outgoing;
-    outgoing.turn ||= ++this.#turns;
-    const line = this.#lines.get(agent);
-    const spot = line === undefined ? this.waker?.spotOf(agent) : line.isFinding ? undefined : line.spot;
-    if (spot === undefined) this.#wait(letter, undefined);
-    else this.#dispatch(letter, spot);
+    outgoing.seq ||= ++this.#lastSeq;
+    const queue = this.#queues.get(agent);
+    const spot = queue === undefined ? this.waker?.spotOf(agent) : queue.isFinding ? undefined : queue.spot;
+    if (spot === undefined) this.#wait(queued, undefined);
+    else this.#dispatch(queued, spot);
   }
 
   /** Resolves when the agent is awake. */
   awake(outgoing: Outgoing): Promise<void> {
-    return new Promise((resolve, reject) => this.send({ outgoing, sort: 'wait', resolve, reject }));
+    return new Promise((resolve, reject) => this.send({ outgoing, kind: 'wait', resolve, reject }));
   }
 
   /** Opens a stream when its agent is awake, and again if the agent has fallen asleep before it arrives. */
@@ -127,143 +127,143 @@ export class Lines {
 
   /** Resolves when no cast to the agent waits here for its acknowledgement. */
   async handedOver(agent: AgentId): Promise<void> {
-    const line = this.#lines.get(agent);
-    if (line === undefined) return;
-    await until(line, () => ![...line.waiting.keys(), ...line.flying].some(({ sort }) => sort === 'cast'));
+    const queue = this.#queues.get(agent);
+    if (queue === undefined) return;
+    await until(queue, () => ![...queue.waiting.keys(), ...queue.inFlight].some(({ kind }) => kind === 'cast'));
   }
 
   stop(): void {
-    for (const [agent, line] of this.#lines) this.#failAll(line, notDelivered(agent, 'stopped'));
+    for (const [agent, queue] of this.#queues) this.#failAll(queue, notDelivered(agent, 'stopped'));
   }
 
-  #lineOf(agent: AgentId): Line {
-    let line = this.#lines.get(agent);
-    if (line === undefined) {
-      line = {
+  #queueOf(agent: AgentId): SendQueue {
+    let queue = this.#queues.get(agent);
+    if (queue === undefined) {
+      queue = {
         waiting: new Map(),
-        flying: new Set(),
+        inFlight: new Set(),
         spot: undefined,
         isFinding: false,
-        refusedTurn: Number.POSITIVE_INFINITY,
+        refusedSeq: Number.POSITIVE_INFINITY,
         why: undefined,
         watchers: new Set(),
       };
-      this.#lines.set(agent, line);
+      this.#queues.set(agent, queue);
     }
-    return line;
+    return queue;
   }
 
-  #tidy(agent: AgentId, line: Line): void {
-    for (const watcher of line.watchers) watcher();
-    const isOver = !line.isFinding && line.flying.size === 0;
-    if (isOver && this.#lines.get(agent) === line) this.#lines.delete(agent);
+  #onChange(agent: AgentId, queue: SendQueue): void {
+    for (const watcher of queue.watchers) watcher();
+    const isOver = !queue.isFinding && queue.inFlight.size === 0;
+    if (isOver && this.#queues.get(agent) === queue) this.#queues.delete(agent);
   }
 
-  #dispatch(letter: Letter, spot: Spot): void {
-    const { outgoing, sort } = letter;
+  #dispatch(queued: QueuedMessage, spot: Spot): void {
+    const { outgoing, kind } = queued;
     const { agent } = outgoing;
-    if (sort === 'wait') {
-      letter.resolve(undefined as never);
+    if (kind === 'wait') {
+      queued.resolve(undefined as never);
       return;
     }
     outgoing.claim = spot.claim;
     // A mailbox of this process takes or refuses a message at once.
-    const line = spot.node === this.#host.self ? undefined : this.#lineOf(agent);
-    if (line !== undefined) {
-      line.spot = spot;
-      line.flying.add(letter);
+    const queue = spot.node === this.#host.self ? undefined : this.#queueOf(agent);
+    if (queue !== undefined) {
+      queue.spot = spot;
+      queue.inFlight.add(queued);
     }
     const resolve = (value: never): void => {
-      if (line?.flying.delete(letter)) this.#tidy(agent, line);
-      letter.resolve(value);
+      if (queue?.inFlight.delete(queued)) this.#onChange(agent, queue);
+      queued.resolve(value);
     };
     const reject = (error: QuorateError): void => {
-      line?.flying.delete(letter);
+      queue?.inFlight.delete(queued);
       if (isQuorateError(error) && isUndelivered(error)) {
-        if (line?.spot === spot && error.code === 'REJECTED')
-          line.refusedTurn = Math.min(line.refusedTurn, outgoing.turn);
-        this.#wait(letter, spot);
-      } else letter.reject(error);
-      if (line !== undefined) this.#tidy(agent, line);
+        if (queue?.spot === spot && error.code === 'REJECTED')
+          queue.refusedSeq = Math.min(queue.refusedSeq, outgoing.seq);
+        this.#wait(queued, spot);
+      } else queued.reject(error);
+      if (queue !== undefined) this.#onChange(agent, queue);
     };
     try {
-      this.#host.deliver(spot.node, { outgoing, sort, resolve, reject });
+      this.#host.deliver(spot.node, { outgoing, kind, resolve, reject });
     } catch (error) {
       reject(error as QuorateError);
     }
   }
 
-  #wait(letter: Letter, refused: Spot | undefined): void {
-    const { outgoing, sort } = letter;
+  #wait(queued: QueuedMessage, refused: Spot | undefined): void {
+    const { outgoing, kind } = queued;
     const { agent, signal, scope, beganAt, deadlineAt } = outgoing;
     const { clock, timeoutFor, checkOpen, self } = this.#host;
     try {
       checkOpen(outgoing);
       // A call to an agent of this process has not been copied yet.
-      if (sort === 'call' && (refused?.node ?? self) === self) outgoing.message = copyPayload(outgoing.message);
+      if (kind === 'call' && (refused?.node ?? self) === self) outgoing.message = copyPayload(outgoing.message);
     } catch (error) {
-      letter.reject(error as QuorateError);
+      queued.reject(error as QuorateError);
       return;
     }
-    const line = this.#lineOf(agent);
+    const queue = this.#queueOf(agent);
     const fail = (error: QuorateError): void => {
-      this.#leave(line, letter);
-      this.#tidy(agent, line);
-      letter.reject(error);
+      this.#dequeue(queue, queued);
+      this.#onChange(agent, queue);
+      queued.reject(error);
     };
     const lastAt = Number.isFinite(deadlineAt) ? deadlineAt : beganAt + timeoutFor(agent);
     const timer = clock.after(lastAt - clock.now(), () =>
-      fail(notBack(agent, (this.waker as Waker).late(agent, line, duration(lastAt - beganAt)))),
+      fail(notBack(agent, (this.waker as Waker).late(agent, queue, duration(lastAt - beganAt)))),
     );
-    const unlink = linkCancellation(signal, sort === 'cast' ? undefined : scope, () =>
+    const unlink = linkCancellation(signal, kind === 'cast' ? undefined : scope, () =>
       fail(notDelivered(agent, 'cancelled')),
     );
-    line.waiting.set(letter, () => {
+    queue.waiting.set(queued, () => {
       timer.cancel();
       unlink?.();
     });
-    if (!line.isFinding) void this.#find(agent, line, refused);
+    if (!queue.isFinding) void this.#find(agent, queue, refused);
   }
 
-  #leave(line: Line, letter: Letter): void {
-    line.waiting.get(letter)?.();
-    line.waiting.delete(letter);
+  #dequeue(queue: SendQueue, queued: QueuedMessage): void {
+    queue.waiting.get(queued)?.();
+    queue.waiting.delete(queued);
   }
 
-  #failAll(line: Line, error: QuorateError): void {
-    for (const letter of [...line.waiting.keys()]) {
-      this.#leave(line, letter);
-      letter.reject(error);
+  #failAll(queue: SendQueue, error: QuorateError): void {
+    for (const queued of [...queue.waiting.keys()]) {
+      this.#dequeue(queue, queued);
+      queued.reject(error);
     }
   }
 
-  async #find(agent: AgentId, line: Line, refused: Spot | undefined): Promise<void> {
-    line.isFinding = true;
-    const search: Search = Object.assign(line, { refused, isWanted: () => line.waiting.size > 0 });
+  async #find(agent: AgentId, queue: SendQueue, refused: Spot | undefined): Promise<void> {
+    queue.isFinding = true;
+    const search: Search = Object.assign(queue, { refused, isWanted: () => queue.waiting.size > 0 });
     let spot: Spot | undefined;
     try {
       while (spot === undefined && search.isWanted()) spot = await (this.waker as Waker).find(agent, search);
     } catch (error) {
-      this.#failAll(line, isQuorateError(error, 'AGENT_FAILED') ? givenUp(agent, error) : (error as QuorateError));
+      this.#failAll(queue, isQuorateError(error, 'AGENT_FAILED') ? givenUp(agent, error) : (error as QuorateError));
     }
-    const isCollected = (): boolean => !line.flying.values().some(({ outgoing }) => outgoing.turn > line.refusedTurn);
-    if (!isCollected()) await until(line, isCollected);
-    const letters = [...line.waiting.keys()].sort((a, b) => a.outgoing.turn - b.outgoing.turn);
-    for (const letter of letters) this.#leave(line, letter);
-    Object.assign(line, { spot, isFinding: false, refusedTurn: Number.POSITIVE_INFINITY, why: undefined });
-    for (const letter of letters) this.send(letter);
-    this.#tidy(agent, line);
+    const isCollected = (): boolean => !queue.inFlight.values().some(({ outgoing }) => outgoing.seq > queue.refusedSeq);
+    if (!isCollected()) await until(queue, isCollected);
+    const inOrder = [...queue.waiting.keys()].sort((a, b) => a.outgoing.seq - b.outgoing.seq);
+    for (const queued of inOrder) this.#dequeue(queue, queued);
+    Object.assign(queue, { spot, isFinding: false, refusedTurn: Number.POSITIVE_INFINITY, why: undefined });
+    for (const queued of inOrder) this.send(queued);
+    this.#onChange(agent, queue);
   }
 }
 
-function until(line: Line, test: () => boolean): Promise<void> {
+function until(queue: SendQueue, test: () => boolean): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const check = (): void => {
       if (!test()) return;
-      line.watchers.delete(look);
+      queue.watchers.delete(check);
       resolve();
     };
-    line.watchers.add(look);
-    look();
+    queue.watchers.add(check);
+    check();
   });
 }

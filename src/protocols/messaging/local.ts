@@ -26,7 +26,7 @@ import { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
 import type { KeptAgents } from './kept-agents.ts';
 import { type AgentLimits, defaultMessagingLimits, type MessagingLimits } from './limits.ts';
-import type { Lines } from './lines.ts';
+import type { SendQueues } from './lines.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { rejected } from './outcome.ts';
 import { checkMessageOptions, copyOptions, Outgoing } from './outgoing.ts';
@@ -80,7 +80,7 @@ export class LocalMessaging implements Messaging {
   readonly #telemetry: Telemetry | undefined;
   readonly #finder: AgentFinder;
   readonly kept: KeptAgents;
-  readonly lines: Lines;
+  readonly lines: SendQueues;
 
   constructor(options: LocalMessagingOptions) {
     this.self = options.self;
@@ -210,9 +210,9 @@ export class LocalMessaging implements Messaging {
     return this.dispatcher.queues.hold(agent);
   }
 
-  /** See `AgentQueues.rest`. */
+  /** See `AgentQueues.whenIdle`. */
   rest(agent: AgentId): Promise<void> {
-    return this.dispatcher.queues.rest(agent);
+    return this.dispatcher.queues.whenIdle(agent);
   }
 
   progressOf(agent: AgentId): MailboxProgress {
@@ -256,7 +256,7 @@ export class LocalMessaging implements Messaging {
     givenTarget: AgentId | Criteria,
     given: unknown,
     givenOptions: CallOptions | undefined,
-    soughtAt?: number,
+    lookedUpAt?: number,
   ): Promise<Reply> {
     const isOneAgent = typeof givenTarget === 'string' && this.router.replicas(givenTarget) === undefined;
     const isDirect = this.router.attempts.policy === undefined && isOneAgent && isPlain(givenOptions);
@@ -267,7 +267,7 @@ export class LocalMessaging implements Messaging {
       if (options !== undefined) checkMessageOptions('call', options);
       // A direct call to a local agent is copied at once by `LocalCall`, and one copy is enough.
       const isCopiedAtOnce = isDirect && this.seek === undefined && this.dispatcher.has(givenTarget);
-      if (soughtAt === undefined && !isCopiedAtOnce) {
+      if (lookedUpAt === undefined && !isCopiedAtOnce) {
         message = copyPayload(given);
         target = defensiveCopy(target);
         options = copyOptions(options);
@@ -275,11 +275,11 @@ export class LocalMessaging implements Messaging {
     } catch (error) {
       return Promise.reject(error);
     }
-    if (this.seek !== undefined && soughtAt === undefined) {
-      return this.#sought(target, options, (at) => this.#callNow(scope, target, message, options, at));
+    if (this.seek !== undefined && lookedUpAt === undefined) {
+      return this.#afterLookup(target, options, (at) => this.#callNow(scope, target, message, options, at));
     }
     this.router.budget.onCall();
-    const beganAt = soughtAt ?? this.clock.now();
+    const beganAt = lookedUpAt ?? this.clock.now();
     const latest = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (isDirect) {
       const deadlineAt = Math.min(latest, beganAt + this.router.timeoutFor(givenTarget, options));
@@ -309,17 +309,17 @@ export class LocalMessaging implements Messaging {
     givenTarget: AgentId | Criteria,
     given: unknown,
     givenOptions: CastOptions | undefined,
-    soughtAt?: number,
+    lookedUpAt?: number,
   ): Promise<void> {
     if (givenOptions !== undefined) checkMessageOptions('cast', givenOptions);
     const target = defensiveCopy(givenTarget);
     const options = copyOptions(givenOptions);
-    const message = soughtAt === undefined ? copyPayload(given) : given;
-    if (this.seek !== undefined && soughtAt === undefined) {
-      return this.#sought(target, options, (at) => this.#castNow(scope, target, message, options, at));
+    const message = lookedUpAt === undefined ? copyPayload(given) : given;
+    if (this.seek !== undefined && lookedUpAt === undefined) {
+      return this.#afterLookup(target, options, (at) => this.#castNow(scope, target, message, options, at));
     }
     // A cast outlives the call in which it is made, so it does not inherit that call's deadline.
-    const beganAt = soughtAt ?? this.clock.now();
+    const beganAt = lookedUpAt ?? this.clock.now();
     const deadlineFor = (agent: AgentId): number =>
       beganAt + (options?.timeoutMs ?? Math.max(this.limits.castTimeoutMs, this.router.timeoutFor(agent, options)));
     await this.router.attempts.cast({ scope, target, message, options, beganAt, deadlineFor });
@@ -344,7 +344,7 @@ export class LocalMessaging implements Messaging {
       );
     };
     if (this.seek === undefined) return { [Symbol.asyncIterator]: open };
-    const seekAndOpen = () => this.#sought(target, options, async () => open());
+    const seekAndOpen = () => this.#afterLookup(target, options, async () => open());
     return { [Symbol.asyncIterator]: () => openedLater(seekAndOpen) };
   }
 
@@ -352,17 +352,17 @@ export class LocalMessaging implements Messaging {
    * Looks up the target with `seek`, and then sends the message, whether or not an agent was found. `send` receives the
    * time at which the caller began to wait.
    */
-  async #sought<Result>(
+  async #afterLookup<Result>(
     target: AgentId | Criteria,
     options: CastOptions | undefined,
     send: (beganAt: number) => Promise<Result>,
   ): Promise<Result> {
     const beganAt = this.clock.now();
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
-    const sought = isOfMesh && !this.stopped ? this.#seek(this.router.replicas(target) ?? target) : undefined;
-    if (sought === undefined) return send(beganAt);
+    const seeking = isOfMesh && !this.stopped ? this.#seek(this.router.replicas(target) ?? target) : undefined;
+    if (seeking === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
-    await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
+    await untilAborted(within(this.clock, timeoutMs, seeking), signal).catch((error: unknown) => {
       if (signal?.aborted !== true) throw error; // The attempt reports the cancellation.
     });
     return send(beganAt);

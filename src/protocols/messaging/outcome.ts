@@ -131,8 +131,8 @@ export function invalidMessage(agent: AgentId, method: string, found: readonly S
     .slice(0, maxIssues)
     .map((issue) => ({ path: short(pathOf(issue)), message: short(issue.message) }));
   const why = issues.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join('; ');
-  const place = method === '' ? agent : `${agent}.${method}`;
-  return new QuorateError('REJECTED', cut(`The message to ${place} was refused: ${why}`), {
+  const target = method === '' ? agent : `${agent}.${method}`;
+  return new QuorateError('REJECTED', cut(`The message to ${target} was refused: ${why}`), {
     agent,
     reason: 'invalid-message',
     method,
@@ -170,10 +170,10 @@ export function handlerFailed(agent: AgentId, method: string, thrown: unknown): 
     ...(code !== undefined && { code }),
     ...(isQuorateError(thrown) && { data: thrown.data }),
   };
-  const place = method === '' ? agent : `${agent}.${method}`;
+  const target = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(
     'HANDLER_FAILED',
-    cut(`The handler of ${place} failed: ${failure.message}`),
+    cut(`The handler of ${target} failed: ${failure.message}`),
     { agent, method, ...failure },
     { cause: thrown },
   );
@@ -181,10 +181,10 @@ export function handlerFailed(agent: AgentId, method: string, thrown: unknown): 
 
 /** Creates the error for a plain call to a handler that returns a stream. */
 export function streamedReply(agent: AgentId, method: string): QuorateError {
-  const place = method === '' ? agent : `${agent}.${method}`;
+  const target = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(
     'HANDLER_FAILED',
-    `The handler of ${place} answers with a stream; use stream() instead of call().`,
+    `The handler of ${target} answers with a stream; use stream() instead of call().`,
     { agent, method, reason: 'streamed-reply' },
   );
 }

@@ -19,9 +19,9 @@ export class Outgoing implements TimedHeader {
   isForwarded = false;
   /** True if another replica can take the message, so that it need not wait for an agent that has just been lost. */
   hasSubstitutes = false;
-  /** Set by `Lines`, like `turn`. */
+  /** Set by `SendQueues`, like `seq`. */
   claim: number | undefined = undefined;
-  turn = 0;
+  seq = 0;
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;

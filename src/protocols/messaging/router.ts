@@ -12,7 +12,7 @@ import type { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
 import { KeptAgents, type ReplicaCriteria } from './kept-agents.ts';
 import type { MessagingLimits } from './limits.ts';
-import { type Letter, Lines } from './lines.ts';
+import { type QueuedMessage, SendQueues } from './lines.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import { isUndelivered, notDelivered, rejected } from './outcome.ts';
@@ -55,7 +55,7 @@ export class Router {
   /** Handles messages to agents that the mesh keeps running. */
   readonly kept: KeptAgents;
   /** Handles messages to agents that may be asleep. */
-  readonly lines: Lines;
+  readonly lines: SendQueues;
   readonly #host: RouterHost;
   readonly #self: NodeId;
   readonly #clock: Clock;
@@ -76,7 +76,11 @@ export class Router {
       checkOpen: (outgoing: Outgoing) => this.#checkOpen(outgoing),
     };
     this.kept = new KeptAgents({ ...waiting, isRegistered: (agent) => this.#registry.lookup(agent) !== undefined });
-    this.lines = new Lines({ ...waiting, self: this.#self, deliver: (node, letter) => this.#deliver(node, letter) });
+    this.lines = new SendQueues({
+      ...waiting,
+      self: this.#self,
+      deliver: (node, queued) => this.#deliver(node, queued),
+    });
   }
 
   /**
@@ -106,10 +110,10 @@ export class Router {
     await this.lines.awake(new Outgoing(this.#self, agent, undefined, now, deadlineAt, options, undefined));
   }
 
-  #deliver(node: NodeId, { outgoing, sort, resolve, reject }: Letter): void {
+  #deliver(node: NodeId, { outgoing, kind, resolve, reject }: QueuedMessage): void {
     if (node !== this.#self)
-      this.#host.callRemote({ id: outgoing.agent, node }, outgoing, sort === 'cast', resolve, reject);
-    else if (sort === 'call')
+      this.#host.callRemote({ id: outgoing.agent, node }, outgoing, kind === 'cast', resolve, reject);
+    else if (kind === 'call')
       this.#dispatcher.submit(new LocalCall(this.#dispatcher, outgoing, resolve, reject), false);
     else resolve(castHere(this.#dispatcher, outgoing) as never);
   }
@@ -117,7 +121,7 @@ export class Router {
   sendOn(...[outgoing, isCast, resolve, reject]: Parameters<SendOn>): boolean {
     if (this.stopped) return false;
     if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, sort: isCast ? 'cast' : 'call', resolve, reject });
+      this.lines.send({ outgoing, kind: isCast ? 'cast' : 'call', resolve, reject });
       return true;
     }
     const cast = (): Promise<void> => this.sendCast(outgoing);
@@ -143,7 +147,7 @@ export class Router {
 
   async sendCast(outgoing: Outgoing): Promise<void> {
     if (this.lines.takes(outgoing.agent))
-      return new Promise((resolve, reject) => this.lines.send({ outgoing, sort: 'cast', resolve, reject }));
+      return new Promise((resolve, reject) => this.lines.send({ outgoing, kind: 'cast', resolve, reject }));
     if (this.#dispatcher.has(outgoing.agent)) return castHere(this.#dispatcher, outgoing);
     const absence = this.kept.absence(outgoing);
     if (absence !== undefined) return absence.then(() => this.sendCast(outgoing));
@@ -198,7 +202,7 @@ export class Router {
 
   #sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void {
     if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, sort: 'call', resolve, reject });
+      this.lines.send({ outgoing, kind: 'call', resolve, reject });
       return;
     }
     if (this.#dispatcher.has(outgoing.agent)) {

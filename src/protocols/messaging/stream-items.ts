@@ -18,7 +18,7 @@ interface UnreadItem {
   readonly memoryBytes: number;
 }
 
-interface Taker {
+interface PendingRead {
   resolve(result: IteratorResult<Value>): void;
   reject(error: unknown): void;
 }
@@ -35,7 +35,7 @@ export class ItemReader implements AsyncIterableIterator<Value> {
   #first = 0;
   /** The memory of the last item read. It stays charged until the reader requests the next one. */
   #readBytes = 0;
-  #takers: Taker[] = [];
+  #takers: PendingRead[] = [];
   #end: { readonly error: QuorateError | undefined } | undefined;
   /** True if the reader stopped early. The sender may not know that yet. */
   #left = false;
@@ -56,10 +56,10 @@ export class ItemReader implements AsyncIterableIterator<Value> {
     if (!this.#window.onArrival(cost)) return 'without-credit';
     if (this.#left) return undefined;
     if (this.#memory?.take(memoryBytes) === false) return 'overloaded';
-    const taker = this.#takers.shift();
-    if (taker === undefined) this.#items.push({ value, cost, memoryBytes });
+    const pending = this.#takers.shift();
+    if (pending === undefined) this.#items.push({ value, cost, memoryBytes });
     else {
-      taker.resolve({ done: false, value });
+      pending.resolve({ done: false, value });
       this.#readBytes += memoryBytes;
       this.#taken(cost);
     }
@@ -79,7 +79,7 @@ export class ItemReader implements AsyncIterableIterator<Value> {
       first?.resolve(finished);
       this.#end = { error };
     }
-    for (const taker of others) taker.resolve(finished);
+    for (const pending of others) pending.resolve(finished);
   }
 
   /** Discards the unread items and ends the stream. */

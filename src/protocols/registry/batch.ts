@@ -46,7 +46,7 @@ async function oneByOne<Custom>(
       const step = await writes.accept(operation);
       const applied = step();
       commits.push(applied.commit());
-      results.push(landed(operation, applied));
+      results.push(resultOf(operation, applied));
     } catch (cause) {
       const error = asError(cause);
       results.push({ ok: false, error, skipped: false });
@@ -85,7 +85,7 @@ async function allOrNothing<Custom>(
   const [first] = failures;
   if (first === undefined) {
     await Promise.all(done.map((applied) => applied.commit()));
-    const results = done.map((applied, at) => landed(operations[at] as BatchOperation<Custom>, applied));
+    const results = done.map((applied, at) => resultOf(operations[at] as BatchOperation<Custom>, applied));
     return { status: 'complete', results };
   }
   const results = operations.map((_, at): Row<Custom> => {
@@ -95,7 +95,7 @@ async function allOrNothing<Custom>(
   return { status: 'rolledBack', results };
 }
 
-function landed<Custom>(operation: BatchOperation<Custom>, applied: Applied<Custom>): Row<Custom> {
+function resultOf<Custom>(operation: BatchOperation<Custom>, applied: Applied<Custom>): Row<Custom> {
   const { registration } = applied;
   return operation.op === 'register' && registration !== undefined ? { ok: true, registration } : { ok: true };
 }

@@ -64,7 +64,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   readonly #on: ClusterRegistryDependencies<Custom>;
   readonly #premature: PrematureClaims;
   /** Strong claims whose proofs cannot be verified yet. The claims themselves stay in their authors' feeds. */
-  readonly #unjudged = new Map<NodeId, Set<AgentId>>();
+  readonly #unverified = new Map<NodeId, Set<AgentId>>();
   readonly #living: LivingFeeds;
   #malformed = 0;
   #last: RefusedEntries['last'];
@@ -149,12 +149,12 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   #forget(author: NodeId): void {
     this.view.forget(author);
     this.#premature.forget(author);
-    this.#unjudged.delete(author);
+    this.#unverified.delete(author);
   }
 
   #remembers(author: NodeId, id: AgentId): boolean {
-    const isUnjudged = this.#unjudged.get(author)?.has(id) === true;
-    return isUnjudged || this.#premature.has(author, id) || this.view.claimOf(author, id) !== undefined;
+    const isUnverified = this.#unverified.get(author)?.has(id) === true;
+    return isUnverified || this.#premature.has(author, id) || this.view.claimOf(author, id) !== undefined;
   }
 
   /**
@@ -178,12 +178,12 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
 
   #claimOf(author: NodeId, id: AgentId, entry: Value, proofs: CheckedProofs): Claim {
     this.#premature.delete(author, id);
-    this.#unjudged.get(author)?.delete(id);
+    this.#unverified.get(author)?.delete(id);
     const none = { author, id, record: undefined };
     if (entry === undefined) return none;
     const read = recordOfEntry(id, author, entry);
     if (!read.ok) return this.#refuse(none, read.reason);
-    const record = this.#judged(read.record, proofs);
+    const record = this.#verified(read.record, proofs);
     if (record === undefined) return this.#refuse(none, 'claims a grant that its proof does not show');
     if (this.#on.hlc.observe(record.claimedAt)) return { record };
     if (this.#premature.size === 0) this.#on.onPremature?.(author, stampToMs(record.claimedAt));
@@ -202,7 +202,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
    * Verifies the grant of a strong claim. Returns the record if the proof is valid, and undefined if it is invalid.
    * While the proof cannot be verified, returns the record without its grant.
    */
-  #judged(record: AgentRecord, proofs: CheckedProofs): AgentRecord | undefined {
+  #verified(record: AgentRecord, proofs: CheckedProofs): AgentRecord | undefined {
     const { id, node, strong } = record;
     if (strong === undefined) return record;
     const known = this.view.claimOf(node, id)?.strong;
@@ -214,14 +214,14 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
       proofs.wrong += 1;
       return undefined;
     }
-    const unjudged = this.#unjudged.get(node) ?? new Set();
-    this.#unjudged.set(node, unjudged.add(id));
+    const unverified = this.#unverified.get(node) ?? new Set();
+    this.#unverified.set(node, unverified.add(id));
     return makeRecord(id, node, record, record.claimedAt);
   }
 
   /** Verifies the pending strong claims again. Call it when more proofs have become verifiable. */
   judgeAgain(): void {
-    for (const [author, ids] of [...this.#unjudged]) this.#living.read(author, [...ids]);
+    for (const [author, ids] of [...this.#unverified]) this.#living.read(author, [...ids]);
   }
 
   /** Resolves when all received entries of that author are applied. Returns undefined if they already are. */

@@ -30,7 +30,7 @@ const maxCriteriaBytes = 1_024;
 /** Maximum nodes in the answer to a query by criteria. */
 const maxNodes = 4;
 /** Time limit for scanning agents. An estimate: enough for 100,000 agents and typical criteria. */
-const maxLookMs = 20;
+const maxScanMs = 20;
 /** The sustained rate and burst size of queries from one node. A slow query counts once per millisecond. */
 const perSecond = 20;
 const burst = 200;
@@ -103,7 +103,7 @@ function nodesWith({ registry, clock, rng }: AnsweringParts, criteria: Criteria,
   const tests = compileCriteria(criteria);
   const agents = registry.query();
   const first = rng.below(Math.max(1, agents.length));
-  const until = clock.now() + maxLookMs;
+  const until = clock.now() + maxScanMs;
   const nodes = new Set<NodeId>();
   for (const agent of [...agents.slice(first), ...agents.slice(0, first)]) {
     if (nodes.size === maxNodes || clock.now() > until) break;

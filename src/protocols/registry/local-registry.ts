@@ -124,7 +124,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     this.#strategies = new Strategies(this.#context);
     this.#scopes = { cluster: [], zone: compileCriteria({ zone }), node: compileCriteria({ node: self }) };
     // Subscribe before any watch does, so that a lost id is released before watchers are notified.
-    this.view.on('changes', (changes) => this.#concede(changes));
+    this.view.on('changes', (changes) => this.#dropLostIds(changes));
   }
 
   /** Publishes a record of this node. Atomic: if it throws, nothing has changed. */
@@ -384,7 +384,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   }
 
   /** Unregisters local agents whose ids were lost to another node's claim. */
-  #concede(changes: readonly ViewChange[]): void {
+  #dropLostIds(changes: readonly ViewChange[]): void {
     for (const change of changes) {
       if (change.type !== 'down' || change.reason !== 'conflict' || change.record.node !== this.#self) continue;
       const { id } = change.record;

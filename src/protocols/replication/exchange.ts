@@ -12,7 +12,7 @@ import { differingBuckets } from '../../crdt/feeds/digest.ts';
 import type { Received } from '../../crdt/feeds/feed-receiver.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
-import { converse } from '../../p2p/channels/channel-duplex.ts';
+import { exchangeMessages } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { Intake } from './intake.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';
@@ -67,8 +67,8 @@ class Exchange {
   readonly #total: Timer;
   readonly #intake: Intake;
   #idle: Timer;
-  #heardBuckets = false;
-  #heardHeads = false;
+  #gotBuckets = false;
+  #gotHeads = false;
   #bytesReceived = 0;
 
   constructor(channel: Channel, role: 'initiator' | 'responder', parts: ExchangeParts) {
@@ -84,14 +84,14 @@ class Exchange {
   }
 
   async run(): Promise<void> {
-    const speak = this.#role === 'initiator' ? this.#initiate() : this.#respond();
-    await converse<SyncMessage, SyncMessage>(this.#channel, {
-      speak,
+    const outgoing = this.#role === 'initiator' ? this.#initiate() : this.#respond();
+    await exchangeMessages<SyncMessage, SyncMessage>(this.#channel, {
+      outgoing,
       encode: encodeSync,
       decode: (frame) => this.#decode(frame),
-      hear: async (messages) => {
+      receive: async (messages) => {
         try {
-          await this.#hear(messages);
+          await this.#receive(messages);
         } catch (error) {
           this.#fail(error);
           throw error;
@@ -160,7 +160,7 @@ class Exchange {
     return this.#parts.clock.after(idleMs, giveUp);
   }
 
-  async #hear(messages: AsyncIterable<SyncMessage>): Promise<void> {
+  async #receive(messages: AsyncIterable<SyncMessage>): Promise<void> {
     for await (const message of messages) {
       switch (message.type) {
         case 'buckets':
@@ -173,8 +173,7 @@ class Exchange {
           await this.#onEnvelope(message.bytes);
           break;
         case 'end':
-          if (this.#role === 'initiator' ? !this.#heardHeads : !this.#heardBuckets)
-            throw new SyncViolation('early end');
+          if (this.#role === 'initiator' ? !this.#gotHeads : !this.#gotBuckets) throw new SyncViolation('early end');
           // The peer may be silent from here on, while this side still sends.
           this.#idle.cancel();
           return;
@@ -184,20 +183,20 @@ class Exchange {
   }
 
   #onBuckets(digests: Uint8Array): void {
-    if (this.#role === 'initiator' || this.#heardBuckets) throw new SyncViolation('unexpected buckets');
-    this.#heardBuckets = true;
+    if (this.#role === 'initiator' || this.#gotBuckets) throw new SyncViolation('unexpected buckets');
+    this.#gotBuckets = true;
     this.#buckets.resolve(digests);
   }
 
   #onHeads(heads: Extract<SyncMessage, { type: 'heads' }>): void {
-    const tooEarly = this.#role === 'responder' && !this.#heardBuckets;
-    if (tooEarly || this.#heardHeads) throw new SyncViolation('unexpected heads');
-    this.#heardHeads = true;
+    const tooEarly = this.#role === 'responder' && !this.#gotBuckets;
+    if (tooEarly || this.#gotHeads) throw new SyncViolation('unexpected heads');
+    this.#gotHeads = true;
     this.#heads.resolve(heads);
   }
 
   async #onEnvelope(bytes: Uint8Array): Promise<void> {
-    if (!this.#heardHeads) throw new SyncViolation('envelope before heads');
+    if (!this.#gotHeads) throw new SyncViolation('envelope before heads');
     const received = await this.#intake.take(bytes);
     this.#parts.onCost(bytes.length);
     this.#parts.onReceived(received, bytes);

@@ -18,9 +18,9 @@ import { SyncScheduler, type Urgency } from './sync-scheduler.ts';
 import { syncProtocol } from './sync-wire.ts';
 
 /** The neighbours that `stop` syncs the last values to. Several, because one may be leaving too. */
-const farewellPeers = 3;
+const finalSyncPeers = 3;
 /** How long `stop` waits for them. It must not hang on a slow peer. */
-const farewellMs = 1_000;
+const finalSyncMs = 1_000;
 /** The rate and burst of exchanges that one peer may start. An honest peer's scheduler stays below this. */
 const servedPerSecond = 12;
 const servedBurst = 24;
@@ -149,9 +149,9 @@ export class Exchanges {
   async stop(reason: QuorateError): Promise<void> {
     this.#stopping = true;
     this.#scheduler.stop();
-    const peers = this.#peers().slice(0, farewellPeers);
+    const peers = this.#peers().slice(0, finalSyncPeers);
     const confirmed = peers.map((peer) => this.#exchangeWith(peer));
-    if (confirmed.length > 0) await within(this.#parts.clock, farewellMs, Promise.all(confirmed));
+    if (confirmed.length > 0) await within(this.#parts.clock, finalSyncMs, Promise.all(confirmed));
     for (const peer of [...this.#waiters.keys()]) for (const { reject } of this.#takeWaiters(peer)) reject(reason);
     for (const channel of this.#channels) channel.abort(reason);
   }

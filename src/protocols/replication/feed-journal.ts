@@ -53,7 +53,7 @@ export class FeedJournal {
   #flushNamed: (() => Promise<void>) | undefined;
   /** The position up to which each feed is on disk, keyed by store and author. */
   readonly #written = new Map<string, Position>();
-  readonly #news = new Map<string, { readonly author: NodeId; readonly store: StoreName }>();
+  readonly #unwritten = new Map<string, { readonly author: NodeId; readonly store: StoreName }>();
   #former: readonly FormerFeed[];
   #file: LogFile | undefined;
   #end = 0;
@@ -111,7 +111,7 @@ export class FeedJournal {
     this.#unsubscribe = [
       store.on('head', ({ author, store: name }) => {
         if (!keptStores.includes(name)) return;
-        this.#news.set(`${name}/${author}`, { author, store: name });
+        this.#unwritten.set(`${name}/${author}`, { author, store: name });
         this.#schedule(delayMs);
       }),
       store.on('change', ([first]) => {
@@ -194,7 +194,7 @@ export class FeedJournal {
     const { path, log } = this.#parts;
     try {
       if (this.#file === undefined || this.#mustRewrite || this.#end > this.#longest) await this.#rewrite();
-      else this.#end = await append(this.#file, this.#end, await this.#takeNews());
+      else this.#end = await append(this.#file, this.#end, await this.#takeUnwritten());
     } catch (cause) {
       throw await this.#fail(cause);
     }
@@ -223,16 +223,16 @@ export class FeedJournal {
   }
 
   /** Returns the envelopes that are not in the file yet, and marks them as written. */
-  async #takeNews(): Promise<readonly Uint8Array[]> {
+  async #takeUnwritten(): Promise<readonly Uint8Array[]> {
     const store = this.#store as FeedStore;
     const envelopes: Uint8Array[] = [];
-    for (const [key, { author, store: name }] of this.#news) {
+    for (const [key, { author, store: name }] of this.#unwritten) {
       const head = store.head(author, name);
       if (head === undefined) continue;
       for (const envelope of store.envelopesAfter(author, name, this.#written.get(key))) envelopes.push(envelope);
       this.#written.set(key, head);
     }
-    this.#news.clear();
+    this.#unwritten.clear();
     await this.#flushNamed?.();
     return envelopes;
   }
@@ -243,10 +243,10 @@ export class FeedJournal {
     this.#mustRewrite = false;
     this.#written.clear();
     for (const name of keptStores) {
-      for (const author of store.authors(name)) this.#news.set(`${name}/${author}`, { author, store: name });
+      for (const author of store.authors(name)) this.#unwritten.set(`${name}/${author}`, { author, store: name });
     }
     const former = this.#former.flatMap(({ envelopes }) => envelopes);
-    const envelopes = [...former, new Uint8Array(0), ...(await this.#takeNews())];
+    const envelopes = [...former, new Uint8Array(0), ...(await this.#takeUnwritten())];
     const file = await files.create(nextName);
     try {
       const end = await append(file, await write(file, 0, feedFileHead), envelopes);

@@ -88,7 +88,7 @@ export class Replication {
   readonly #unsubscribe: (() => void)[];
   #gapTimer: Timer | undefined;
   /** The broadcast being validated. If it is a proof, the network forwards it, so it need not be published again. */
-  #judging: Uint8Array | undefined;
+  #validating: Uint8Array | undefined;
   #draining = false;
   #stopped: Promise<void> | undefined;
 
@@ -125,7 +125,7 @@ export class Replication {
       },
     });
     if (part === undefined) {
-      network.subscribe(this.topic, store.limits.maxDeltaBytes, (data, from) => this.#judge(data, from));
+      network.subscribe(this.topic, store.limits.maxDeltaBytes, (data, from) => this.#validate(data, from));
     } else {
       const take = async (bytes: Uint8Array, from: NodeId) => (await this.#take(intake, bytes, from)) !== 'reject';
       this.#sources = new Sources({ ...shared, clock, part: part.held, choice: part.choice, take });
@@ -165,7 +165,7 @@ export class Replication {
 
   /** Re-evaluates the sources. Call it when a member has changed, since that may affect whether it can be a source. */
   onMemberChange(): void {
-    this.#sources?.look();
+    this.#sources?.reconcile();
   }
 
   /** Signs and sends the pending writes synchronously, so that `head` covers them. Cheap if there are none. */
@@ -289,11 +289,11 @@ export class Replication {
     return received.verdict;
   }
 
-  #judge(data: Uint8Array, from: NodeId): Verdict {
+  #validate(data: Uint8Array, from: NodeId): Verdict {
     const { store, clock } = this.#parts;
-    this.#judging = data;
+    this.#validating = data;
     const received = store.receive(data, clock.now());
-    this.#judging = undefined;
+    this.#validating = undefined;
     if (received.outcome === 'gap') this.#onGap(received, data, from);
     // A neighbour may run a newer version, so unreadable envelopes are rejected only above a rate limit.
     if (received.reason === 'version' && !this.#unreadableFrom.of(from).allows()) return 'reject';
@@ -333,7 +333,8 @@ export class Replication {
 
   #onQuarantined(proof: Uint8Array | undefined): void {
     this.#digests.ownChanged(this.#parts.store.rootDigest());
-    if (proof === undefined || (this.#judging !== undefined && Buffer.compare(proof, this.#judging) === 0)) return;
+    if (proof === undefined || (this.#validating !== undefined && Buffer.compare(proof, this.#validating) === 0))
+      return;
     void this.#send(proof);
   }
 }

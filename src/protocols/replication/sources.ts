@@ -54,9 +54,9 @@ const idleTimeoutMs = 5_000;
 /** How long a new source may delay the subscription to the next one. A malicious source would never finish. */
 const headStartMs = 10_000;
 /** How often to look for better sources. Lost sources are replaced immediately. */
-const lookMs = 5_000;
+const reconcileMs = 5_000;
 /** The delay before retrying a peer that failed as a source. */
-const restMs = 2_000;
+const backoffMs = 2_000;
 /** The round trip assumed for a peer that has no measurement. */
 const unmeasuredMs = 60_000;
 const allBuckets: ReadonlySet<number> = new Set(Array.from({ length: bucketCount }, (_, bucket) => bucket));
@@ -79,7 +79,7 @@ interface Waiter {
 export class Sources {
   readonly #parts: SourcesParts;
   readonly #sources = new Map<NodeId, Source>();
-  readonly #resting = new Map<NodeId, Timer>();
+  readonly #backingOff = new Map<NodeId, Timer>();
   readonly #waiters = new Set<Waiter>();
   readonly #unsubscribe: readonly (() => void)[];
   #opening: NodeId | undefined;
@@ -91,15 +91,15 @@ export class Sources {
     const { network, part } = parts;
     this.#parts = parts;
     this.#unsubscribe = [
-      network.on('peer:connected', () => this.look()),
+      network.on('peer:connected', () => this.reconcile()),
       network.on('peer:disconnected', ({ peer }) => this.#onDisconnected(peer)),
       part.onChange((nodes) => this.#onPartChange(nodes)),
     ];
   }
 
   start(): void {
-    this.look();
-    this.#round = this.#parts.clock.after(lookMs, () => this.start());
+    this.reconcile();
+    this.#round = this.#parts.clock.after(reconcileMs, () => this.start());
   }
 
   /** Returns the current sources, whose connections must stay open. */
@@ -125,7 +125,7 @@ export class Sources {
       else if (this.#hasStopped || !this.#parts.network.isConnected(peer)) reject(connectionLost(peer));
       else {
         this.#waiters.add({ peer, resolve, reject });
-        this.look();
+        this.reconcile();
       }
     });
   }
@@ -135,7 +135,7 @@ export class Sources {
     this.#hasStopped = true;
     this.#round?.cancel();
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const timer of this.#resting.values()) timer.cancel();
+    for (const timer of this.#backingOff.values()) timer.cancel();
     for (const { peer, reject } of this.#waiters) reject(connectionLost(peer));
     for (const { channel, silence } of this.#sources.values()) {
       silence.timer?.cancel();
@@ -144,7 +144,7 @@ export class Sources {
   }
 
   /** Drops sources for which there are better ones, and adds a source if one is missing. */
-  look(): void {
+  reconcile(): void {
     const { choice, clock } = this.#parts;
     if (this.#hasStopped) return;
     const all = [...this.#sources.keys()];
@@ -167,7 +167,7 @@ export class Sources {
     const { network, choice } = this.#parts;
     const distance = (peer: NodeId): number =>
       (choice.rttMs(peer) ?? unmeasuredMs) + (choice.isDoubted(peer) ? 2 * unmeasuredMs : 0);
-    const isFree = (peer: NodeId): boolean => !this.#sources.has(peer) && !this.#resting.has(peer);
+    const isFree = (peer: NodeId): boolean => !this.#sources.has(peer) && !this.#backingOff.has(peer);
     const peers = network.peers().filter((peer) => isFree(peer) && choice.holdsAll(peer) === holdsAll);
     return peers.sort((a, b) => distance(a) - distance(b))[0];
   }
@@ -175,10 +175,10 @@ export class Sources {
   async #connect(): Promise<void> {
     if (this.#isConnecting) return;
     this.#isConnecting = true;
-    const others = new Set([...this.#sources.keys(), ...this.#resting.keys()]);
+    const others = new Set([...this.#sources.keys(), ...this.#backingOff.keys()]);
     const isConnected = await this.#parts.choice.connect(others);
     this.#isConnecting = false;
-    if (isConnected) this.look();
+    if (isConnected) this.reconcile();
   }
 
   async #open(peer: NodeId): Promise<void> {
@@ -198,8 +198,8 @@ export class Sources {
     // Try another peer now, and this one again later.
     if (this.#opening === peer) this.#opening = undefined;
     if (this.#hasStopped) return;
-    this.#rest(peer);
-    this.look();
+    this.#backOff(peer);
+    this.reconcile();
   }
 
   /** Requests all held feeds, and processes the replies until the channel ends. */
@@ -248,26 +248,29 @@ export class Sources {
     source.silence.timer?.cancel();
     for (const { resolve } of this.#waiters) resolve();
     this.#waiters.clear();
-    this.look();
+    this.reconcile();
   }
 
   #onPartChange(nodes: readonly NodeId[]): void {
     const keys = nodes.map((node) => publicKeyFromNodeId(node) as Uint8Array);
     const isMeant = ({ key }: RemoteAuthor): boolean => keys.some((other) => Buffer.compare(other, key) === 0);
-    const wanted = nodes.length === 0 ? this.#wanted() : this.#places(new Set(keys.map(bucketOf))).filter(isMeant);
+    const wanted = nodes.length === 0 ? this.#wanted() : this.#positions(new Set(keys.map(bucketOf))).filter(isMeant);
     for (const source of this.#sources.values()) this.#ask(source, wanted);
   }
 
   /** Returns the positions of all held feeds. Other feeds are omitted, because only whole stores are sent unasked. */
   #wanted(): RemoteAuthor[] {
     const isWanted = ({ epoch }: { readonly epoch: number }): boolean => epoch < Number.MAX_SAFE_INTEGER;
-    const places = this.#places(allBuckets).map((author) => ({ ...author, heads: author.heads.filter(isWanted) }));
+    const positions = this.#positions(allBuckets).map((author) => ({
+      ...author,
+      heads: author.heads.filter(isWanted),
+    }));
     const heads = [...this.#parts.part.whole].map((store) => ({ store, epoch: 0, seq: 0, hash: new Uint8Array(0) }));
-    return [...places, { key: anybody, quarantined: false, heads }];
+    return [...positions, { key: anybody, quarantined: false, heads }];
   }
 
   /** Returns the summary of the buckets, without this node and without quarantined authors. */
-  #places(buckets: ReadonlySet<number>): RemoteAuthor[] {
+  #positions(buckets: ReadonlySet<number>): RemoteAuthor[] {
     const own = publicKeyFromNodeId(this.#parts.store.self) as Uint8Array;
     const isOther = ({ key, quarantined }: RemoteAuthor): boolean => !quarantined && Buffer.compare(key, own) !== 0;
     return this.#parts.store.summary(buckets).filter(isOther);
@@ -280,7 +283,7 @@ export class Sources {
       this.#waiters.delete(waiter);
       waiter.reject(connectionLost(peer));
     }
-    this.look();
+    this.reconcile();
   }
 
   #leave(peer: NodeId): void {
@@ -289,12 +292,12 @@ export class Sources {
     source?.channel.abort(new Error('This node switched to another source.'));
   }
 
-  #rest(peer: NodeId): void {
-    this.#resting.get(peer)?.cancel();
+  #backOff(peer: NodeId): void {
+    this.#backingOff.get(peer)?.cancel();
     const wake = (): void => {
-      this.#resting.delete(peer);
-      this.look();
+      this.#backingOff.delete(peer);
+      this.reconcile();
     };
-    this.#resting.set(peer, this.#parts.clock.after(restMs, wake));
+    this.#backingOff.set(peer, this.#parts.clock.after(backoffMs, wake));
   }
 }

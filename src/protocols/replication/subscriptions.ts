@@ -85,7 +85,7 @@ class Subscriber {
   readonly #parts: SubscriptionsParts;
   readonly #whole = new Set<StoreName>();
   /** The peer's position in each feed that it requested or was sent. */
-  readonly #places = new Map<string, Position>();
+  readonly #positions = new Map<string, Position>();
   readonly #due = new Map<string, readonly [author: NodeId, store: StoreName]>();
   #pruneAt = pruneEvery;
   #endsOwed = 0;
@@ -120,7 +120,7 @@ class Subscriber {
   onHead(author: NodeId, store: StoreName): void {
     const name = `${author}/${store}`;
     // The peer has its own feeds.
-    if (author === this.channel.peer || !(this.#whole.has(store) || this.#places.has(name))) return;
+    if (author === this.channel.peer || !(this.#whole.has(store) || this.#positions.has(name))) return;
     this.#due.set(name, [author, store]);
     this.#send();
   }
@@ -140,7 +140,7 @@ class Subscriber {
     if (!allows(peer)) this.channel.abort(new Error('Too many requests.'));
     else {
       this.#onHeads(message);
-      if (this.#places.size > maxNamed + maxAuthors) return 'too many feeds';
+      if (this.#positions.size > maxNamed + maxAuthors) return 'too many feeds';
       this.#endsOwed += 1;
       this.#send();
     }
@@ -158,7 +158,7 @@ class Subscriber {
           this.#whole.add(name);
           for (const each of store.authors(name)) this.onHead(each, name);
         } else {
-          this.#places.set(`${author}/${name}`, { epoch, seq });
+          this.#positions.set(`${author}/${name}`, { epoch, seq });
           this.onHead(author, name);
         }
       }
@@ -167,11 +167,11 @@ class Subscriber {
 
   /** Drops the positions of feeds that no longer exist in whole stores. Each member that ever joined would leave one. */
   #prune(): void {
-    for (const name of this.#places.keys()) {
+    for (const name of this.#positions.keys()) {
       const [author, feed] = name.split('/') as [NodeId, StoreName];
-      if (this.#whole.has(feed) && this.#parts.store.head(author, feed) === undefined) this.#places.delete(name);
+      if (this.#whole.has(feed) && this.#parts.store.head(author, feed) === undefined) this.#positions.delete(name);
     }
-    this.#pruneAt = this.#places.size + pruneEvery;
+    this.#pruneAt = this.#positions.size + pruneEvery;
   }
 
   #send(): void {
@@ -188,9 +188,9 @@ class Subscriber {
       for (const [name, [author, feed]] of this.#due) {
         this.#due.delete(name);
         const head = store.head(author, feed);
-        const envelopes = store.envelopesAfter(author, feed, this.#places.get(name));
-        if (head !== undefined && envelopes.length > 0) this.#places.set(name, head);
-        if (this.#places.size >= this.#pruneAt) this.#prune();
+        const envelopes = store.envelopesAfter(author, feed, this.#positions.get(name));
+        if (head !== undefined && envelopes.length > 0) this.#positions.set(name, head);
+        if (this.#positions.size >= this.#pruneAt) this.#prune();
         for (const bytes of envelopes) {
           onCost(channel.peer, bytes.length);
           if (!channel.send(encodeSync({ type: 'envelope', bytes }))) await channel.drained();

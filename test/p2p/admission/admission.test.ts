@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { Admission, type AdmissionPort } from '../../../src/p2p/admission/admission.ts';
-import type { Hello, HelloFrame, Refusal, Rival } from '../../../src/p2p/admission/handshake.ts';
+import type { Hello, HelloFrame, Refusal, Sibling } from '../../../src/p2p/admission/handshake.ts';
 
 const hello: Hello = { wireMin: 1, wireMax: 1, mesh: 'm', version: '1', instance: new Uint8Array(16), epoch: 1 };
-const rival: Rival = { instance: new Uint8Array(16).fill(1), admitted: true, preferred: 'this' };
+const sibling: Sibling = { instance: new Uint8Array(16).fill(1), admitted: true, preferred: 'this' };
 
 function side(mine: Hello, overrides: Partial<AdmissionPort> = {}) {
   const log: string[] = [];
@@ -11,9 +11,9 @@ function side(mine: Hello, overrides: Partial<AdmissionPort> = {}) {
   const admission = new Admission(mine, {
     send: (frame) => sent.push(frame),
     denial: () => undefined,
-    rival: () => undefined,
-    probeRival: async () => false,
-    dropRival: () => log.push('rival dropped'),
+    sibling: () => undefined,
+    probeSibling: async () => false,
+    dropSibling: () => log.push('sibling dropped'),
     onAdmitted: () => log.push('admitted'),
     onRefused: (code, _detail, by) => log.push(`${code} by ${by}`),
     onBye: () => log.push('bye'),
@@ -65,13 +65,13 @@ describe('Admission', () => {
   it.each([false, true])('admits after a check or a probe, unless the connection is lost (%s)', async (isLost) => {
     const due = Promise.withResolvers<undefined>();
     const checking = { check: () => due.promise };
-    const probing = { rival: () => rival, probeRival: () => due.promise.then(Boolean) };
+    const probing = { sibling: () => sibling, probeSibling: () => due.promise.then(Boolean) };
     const pairs = [checking, probing].map((port) => [side(hello, port), side(hello)] as const);
     for (const [a, b] of pairs) await converse(a, b);
     if (isLost) for (const [a] of pairs) a.admission.onLost();
     due.resolve(undefined);
     for (const [a, b] of pairs) await converse(a, b);
-    expect(pairs.map(([a]) => a.log)).toEqual(isLost ? [[], []] : [['admitted'], ['rival dropped', 'admitted']]);
+    expect(pairs.map(([a]) => a.log)).toEqual(isLost ? [[], []] : [['admitted'], ['sibling dropped', 'admitted']]);
   });
 
   it('says nothing to a denied peer that has dialled, until it has spoken', () => {
@@ -82,14 +82,14 @@ describe('Admission', () => {
     expect(a.sent).toEqual([{ type: 'refuse', code: 'NOT_ALLOWED', detail: 'banned' }]);
   });
 
-  it('refuses a newcomer whose rival answers, and lets it in when the rival is silent', async () => {
-    const taken = [side(hello, { rival: () => rival, probeRival: async () => true }), side(hello)] as const;
+  it('refuses a newcomer whose sibling answers, and lets it in when the sibling is silent', async () => {
+    const taken = [side(hello, { sibling: () => sibling, probeSibling: async () => true }), side(hello)] as const;
     await converse(...taken);
     expect(taken[0].log).toEqual(['IDENTITY_IN_USE by us']);
     expect(taken[1].log).toEqual(['IDENTITY_IN_USE by them']);
-    const free = [side(hello, { rival: () => rival }), side(hello)] as const;
+    const free = [side(hello, { sibling: () => sibling }), side(hello)] as const;
     await converse(...free);
-    expect(free[0].log).toEqual(['rival dropped', 'admitted']);
+    expect(free[0].log).toEqual(['sibling dropped', 'admitted']);
     expect(free[1].log).toEqual(['admitted']);
   });
 

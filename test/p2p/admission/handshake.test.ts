@@ -102,7 +102,7 @@ describe('hello frames', () => {
 
 describe('the decision', () => {
   const judge = (input: Partial<Parameters<typeof decide>[0]>) =>
-    decide({ mine: hello, theirs: hello, denial: undefined, rival: undefined, proof: undefined, ...input });
+    decide({ mine: hello, theirs: hello, denial: undefined, sibling: undefined, proof: undefined, ...input });
 
   it('admits a node of the same mesh with a version in common', () => {
     expect(judge({}).type).toBe('admit');
@@ -129,18 +129,18 @@ describe('the decision', () => {
     );
   });
 
-  it('asks an admitted rival of another instance before it says that the identity is in use', () => {
-    const rival = { instance: other.instance, admitted: true, preferred: 'this' } as const;
-    expect(judge({ rival })).toMatchObject({ type: 'probe', otherwise: { code: 'IDENTITY_IN_USE' } });
-    expect(judge({ rival: { ...rival, admitted: false } }).type).toBe('admit');
+  it('asks an admitted sibling of another instance before it says that the identity is in use', () => {
+    const sibling = { instance: other.instance, admitted: true, preferred: 'this' } as const;
+    expect(judge({ sibling })).toMatchObject({ type: 'probe', otherwise: { code: 'IDENTITY_IN_USE' } });
+    expect(judge({ sibling: { ...sibling, admitted: false } }).type).toBe('admit');
   });
 
   it('keeps exactly one of two fresh connections between the same two processes, whichever is judged first', () => {
     const same = { instance: hello.instance, admitted: false } as const;
-    expect(judge({ rival: { ...same, preferred: 'this' } }).type).toBe('admit');
-    expect(judge({ rival: { ...same, preferred: 'rival' } })).toMatchObject({ type: 'refuse', code: 'DUPLICATE' });
-    expect(judge({ rival: { ...same, admitted: true, preferred: 'rival' } }).type).toBe('probe');
-    expect(judge({ rival: { ...same, admitted: true, preferred: 'neither' } }).type).toBe('probe');
+    expect(judge({ sibling: { ...same, preferred: 'this' } }).type).toBe('admit');
+    expect(judge({ sibling: { ...same, preferred: 'sibling' } })).toMatchObject({ type: 'refuse', code: 'DUPLICATE' });
+    expect(judge({ sibling: { ...same, admitted: true, preferred: 'sibling' } }).type).toBe('probe');
+    expect(judge({ sibling: { ...same, admitted: true, preferred: 'neither' } }).type).toBe('probe');
   });
 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { channelDuplex, converse } from '../../../src/p2p/channels/channel-duplex.ts';
+import { channelDuplex, exchangeMessages } from '../../../src/p2p/channels/channel-duplex.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 
 type Receiver = Parameters<Channel['listen']>[0];
@@ -156,7 +156,7 @@ describe('converse', () => {
       if (message === 'bad') throw new Error('undecodable');
       return message;
     },
-    hear: async (messages: AsyncIterable<string>) => {
+    receive: async (messages: AsyncIterable<string>) => {
       for await (const message of messages) {
         heard.push(message);
         if (message === 'end') return;
@@ -178,7 +178,7 @@ describe('converse', () => {
       yield 'two';
     }
     let finished = false;
-    const talk = converse(channel, { speak: speak(), ...parts(channel, heard) }).then(() => {
+    const talk = exchangeMessages(channel, { outgoing: speak(), ...parts(channel, heard) }).then(() => {
       finished = true;
     });
     for (const message of ['a', 'end']) channel.receiver?.onFrame(text.encode(message));
@@ -203,7 +203,7 @@ describe('converse', () => {
     async function* speak(): AsyncGenerator<string> {
       yield 'one';
     }
-    const talk = converse(channel, { speak: speak(), ...parts(channel, []) });
+    const talk = exchangeMessages(channel, { outgoing: speak(), ...parts(channel, []) });
     act(channel);
     await expect(talk).rejects.toThrow(message);
   });

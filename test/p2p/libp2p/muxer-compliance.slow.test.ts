@@ -13,7 +13,7 @@ suite({
     protocol: factory.protocol,
     createStreamMuxer(connection) {
       const muxer = factory.createStreamMuxer(connection);
-      muxer.letIn(new Allowance(realClock, 1_000, 1_000));
+      muxer.admit(new Allowance(realClock, 1_000, 1_000));
       return muxer;
     },
   }),

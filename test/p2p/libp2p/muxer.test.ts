@@ -18,7 +18,7 @@ const asMuxed = (stream: Stream) => stream as MuxedStream;
 
 /** A stream of libp2p's own muxer lets everybody in. */
 function letIn(stream: Stream, openings: Allowance): void {
-  if (stream instanceof MuxedStream) stream.muxer.letIn(openings);
+  if (stream instanceof MuxedStream) stream.muxer.admit(openings);
 }
 
 /** What opens a stream of a protocol; and what accepts it, being the same. */

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encryptions } from '../../../src/browser/p2p/libp2p/encryption.ts';
 import { GuardedConnection } from '../../../src/p2p/libp2p/connection.ts';
-import { judgeNoiseFrames } from '../../../src/p2p/libp2p/noise-frames.ts';
+import { checkNoiseFrames } from '../../../src/p2p/libp2p/noise-frames.ts';
 import { silent } from '../../../src/p2p/libp2p/silent-log.ts';
 
 const frame = (length: number): Buffer => Buffer.concat([Buffer.of(length >> 8, length & 255), Buffer.alloc(length)]);
@@ -17,7 +17,7 @@ it('frames are told from empty ones, in whatever pieces they come', () => {
   });
   fc.assert(
     fc.property(lengths, fc.integer({ min: 1, max: 70_000 }), (all, pieceBytes) => {
-      const isHonest = judgeNoiseFrames();
+      const isHonest = checkNoiseFrames();
       const bytes = Buffer.concat(all.map(frame));
       let verdict = true;
       for (let at = 0; verdict && at < bytes.length; at += pieceBytes) {

@@ -24,7 +24,7 @@ function tell(bytes: Buffer, cuts: readonly number[] = []) {
       rest.push(part);
       continue;
     }
-    const heard = choice.hear(part, known);
+    const heard = choice.receive(part, known);
     if (heard === undefined) return undefined;
     answers.push(heard.answer);
     rest.push(heard.rest);

@@ -4,7 +4,7 @@ import { metrics } from '@opentelemetry/api';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import { createLibp2p } from 'libp2p';
 import { expect, it, onTestFinished } from 'vitest';
-import { Libp2pFigures } from '../../../src/p2p/libp2p/figures.ts';
+import { Libp2pMetrics } from '../../../src/p2p/libp2p/metrics.ts';
 
 class Reader extends MetricReader {
   protected async onShutdown() {}
@@ -27,7 +27,7 @@ it('libp2p’s package writes only to the global provider, even after the node h
   onTestFinished(() => metrics.disable());
   const meter = ofMesh.meterProvider.getMeter('mesh');
 
-  const ours = await createLibp2p({ metrics: () => new Libp2pFigures(meter).metrics });
+  const ours = await createLibp2p({ metrics: () => new Libp2pMetrics(meter).metrics });
   expect([await global.hasFigures(), await ofMesh.hasFigures()]).toEqual([false, true]);
   await ours.stop();
   expect(await ofMesh.hasFigures()).toBe(false);

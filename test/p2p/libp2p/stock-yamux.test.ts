@@ -15,7 +15,7 @@ import { data, fedByHand, frame, window } from './yamux-wire.ts';
 function both() {
   const stock = fedByHand(yamux({ enableKeepAlive: false, maxMessageSize: 1_024 })() as StreamMuxerFactory);
   const ours = fedByHand(hardenedYamux({ clock: realClock })());
-  ours.muxer.letIn(new Allowance(realClock, 1, 1));
+  ours.muxer.admit(new Allowance(realClock, 1, 1));
   const feed = (bytes: Uint8Array): void => {
     stock.feed(bytes);
     ours.feed(bytes);

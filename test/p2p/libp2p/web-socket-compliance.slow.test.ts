@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { yamux } from '@libp2p/yamux';
 import { WebSockets } from '@multiformats/multiaddr-matcher';
 import { afterAll } from 'vitest';
-import { ConnectionLedger } from '../../../src/p2p/libp2p/connection.ts';
+import { ConnectionTracker } from '../../../src/p2p/libp2p/connection.ts';
 import { webSocketTransport } from '../../../src/p2p/libp2p/stock-transports.ts';
 import { TransportGuard } from '../../../src/p2p/libp2p/transport.ts';
 import { complianceSuite } from './compliance.ts';
@@ -20,7 +20,7 @@ for (const name of ['empty', 'rejected']) {
 }
 
 const guard = new TransportGuard({
-  ledger: new ConnectionLedger(),
+  tracker: new ConnectionTracker(),
   keyed: false,
   ownMuxer: (factory) => factory,
   onInbound: () => () => undefined,

@@ -266,7 +266,7 @@ describe('SimulatedWorld', () => {
 
   it('refuses a second listener at one host', async () => {
     const { world, nodes } = await worldOf(2);
-    const rival = world.network(createIdentity(), { host: nodes[0].host });
-    await expect(rival.start()).rejects.toMatchObject({ code: 'PORT_IN_USE' });
+    const sibling = world.network(createIdentity(), { host: nodes[0].host });
+    await expect(sibling.start()).rejects.toMatchObject({ code: 'PORT_IN_USE' });
   });
 });

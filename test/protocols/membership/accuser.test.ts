@@ -22,7 +22,7 @@ it('drops the finding about a node that the view has forgotten', () => {
     },
   } as never);
   accuser.found(peer, 'silent' as never, '');
-  accuser.tidy();
+  accuser.prune();
   // A finding is visible only by being published.
   member = { state: 'alive', incarnation: 1 };
   accuser.publish();

@@ -33,7 +33,7 @@ function finder(answer: (address: string) => Promise<unknown>) {
       },
     },
     isMember: (peer) => members.has(peer),
-    onMet: (_, peer) => members.add(peer),
+    onReached: (_, peer) => members.add(peer),
   });
   const report = (peer: string, ...addresses: string[]) =>
     events.emit('peer:found', { peer: peer as NodeId, addresses });

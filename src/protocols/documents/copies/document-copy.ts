@@ -20,7 +20,7 @@ export interface DocumentCopy {
 }
 
 /** What a copy needs from its store. */
-export interface Keeper {
+export interface CopyStore {
   onChange(copy: StoredCopy): void;
   onClose(copy: StoredCopy): void;
   saved(copy: StoredCopy): Promise<void>;
@@ -34,7 +34,7 @@ export class StoredCopy implements DocumentCopy {
   readonly doc: Y.Doc;
   readonly maxBytes: number;
   readonly #guarded: GuardedDocument;
-  readonly #keeper: Keeper;
+  readonly #store: CopyStore;
   /** Undefined if the next write is a snapshot. Updates are then not queued, which bounds the queue. */
   #extent: Extent | undefined;
   #queue: Uint8Array[] = [];
@@ -43,13 +43,13 @@ export class StoredCopy implements DocumentCopy {
   #peakBytes: number;
   #closing: Promise<void> | undefined;
 
-  constructor(name: string, guarded: GuardedDocument, extent: Extent | undefined, keeper: Keeper) {
+  constructor(name: string, guarded: GuardedDocument, extent: Extent | undefined, owner: CopyStore) {
     this.name = name;
     this.doc = guarded.doc;
     this.maxBytes = guarded.maxBytes;
     this.#guarded = guarded;
     this.#extent = extent;
-    this.#keeper = keeper;
+    this.#store = owner;
     this.#peakBytes = guarded.bytes;
     this.doc.on('update', this.#onUpdate);
   }
@@ -67,7 +67,7 @@ export class StoredCopy implements DocumentCopy {
   }
 
   saved(): Promise<void> {
-    return this.#keeper.saved(this);
+    return this.#store.saved(this);
   }
 
   close(): Promise<void> {
@@ -76,7 +76,7 @@ export class StoredCopy implements DocumentCopy {
   }
 
   async #close(): Promise<void> {
-    this.#keeper.onClose(this);
+    this.#store.onClose(this);
     // An observer may have called this, and Yjs emits the update after the observers.
     await undefined;
     this.doc.off('update', this.#onUpdate);
@@ -90,7 +90,7 @@ export class StoredCopy implements DocumentCopy {
     this.#extent = undefined;
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.#keeper.onChange(this);
+    this.#store.onChange(this);
   }
 
   content(): Content {
@@ -116,7 +116,7 @@ export class StoredCopy implements DocumentCopy {
     this.#queue.push(update);
     this.#queuedBytes += update.length;
     if (this.#extent === undefined || this.#isLogOver(1, minLogBytes)) this.rewrite();
-    else this.#keeper.onChange(this);
+    else this.#store.onChange(this);
   };
 
   #isLogOver(shareOfSnapshot: number, atLeastBytes: number): boolean {

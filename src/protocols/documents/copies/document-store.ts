@@ -19,7 +19,7 @@ import {
   removeDocument,
   type StoredDocument,
 } from '../../../storage/document-records.ts';
-import { type DocumentCopy, type Keeper, StoredCopy } from './document-copy.ts';
+import { type CopyStore, type DocumentCopy, StoredCopy } from './document-copy.ts';
 
 export interface DocumentStoreParts {
   /** Default: a store in memory. */
@@ -160,10 +160,10 @@ export class DocumentStore {
       const text = `A part of the document '${name}' is lost on this node's disk. That part, and the later changes that build on it, return when a node that has it opens the document.`;
       log('error', text, { document: name });
     }
-    return new StoredCopy(name, guarded, extent, this.#keeper);
+    return new StoredCopy(name, guarded, extent, this.#forCopies);
   }
 
-  readonly #keeper: Keeper = {
+  readonly #forCopies: CopyStore = {
     onChange: (copy) => {
       this.#unwritten.set(copy.name, copy);
       if (this.#closing !== undefined || this.#alarm.at !== Number.POSITIVE_INFINITY) return;

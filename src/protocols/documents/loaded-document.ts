@@ -16,7 +16,7 @@ import { Presence } from './presence.ts';
 /** Just before the timer of y-protocols would. That timer is real, and so too slow for a simulation. */
 const renewMs = 14_000;
 
-export interface HubParts {
+export interface LoadedDocumentParts {
   readonly store: DocumentStore;
   readonly holders: Holders;
   readonly clock: Clock;
@@ -25,34 +25,34 @@ export interface HubParts {
   readonly onError: (error: unknown, where: string) => void;
 }
 
-/** Passes news on to the peers. `origin` is a handle, or what a peer's change was applied with. */
-export interface Outlet {
+/** Passes changes on to the peers. `origin` is a handle, or what a peer's change was applied with. */
+export interface Broadcaster {
   update(update: Uint8Array, origin: unknown): void;
   state(state: ClientState, origin: unknown): void;
 }
 
-export class Hub {
+export class LoadedDocument {
   readonly copy: DocumentCopy;
   readonly presence = new Presence();
   readonly handles = new Set<Handle>();
   readonly #name: string;
-  readonly #parts: HubParts;
-  readonly #outlet: Outlet;
+  readonly #parts: LoadedDocumentParts;
+  readonly #broadcaster: Broadcaster;
   /** The clients that the handles show. */
   readonly #shown = new Set<number>();
   readonly #stopRenewing: () => void;
 
-  static async load(name: string, parts: HubParts, outlet: Outlet): Promise<Hub> {
-    return new Hub(name, await parts.store.open(name, new Y.Doc()), parts, outlet);
+  static async load(name: string, parts: LoadedDocumentParts, broadcaster: Broadcaster): Promise<LoadedDocument> {
+    return new LoadedDocument(name, await parts.store.open(name, new Y.Doc()), parts, broadcaster);
   }
 
-  private constructor(name: string, copy: DocumentCopy, parts: HubParts, outlet: Outlet) {
+  private constructor(name: string, copy: DocumentCopy, parts: LoadedDocumentParts, broadcaster: Broadcaster) {
     this.copy = copy;
     this.#name = name;
     this.#parts = parts;
-    this.#outlet = outlet;
+    this.#broadcaster = broadcaster;
     copy.doc.on('update', (update, origin) => {
-      outlet.update(update, origin);
+      broadcaster.update(update, origin);
       for (const handle of this.handles) if (handle !== origin) handle.receive(update);
     });
     this.#stopRenewing = every(parts.clock, renewMs, () => {
@@ -98,7 +98,7 @@ export class Hub {
 
   #spread(state: ClientState, origin: unknown, isOwn: boolean): void {
     if (!this.presence.take(state, this.#parts.clock.now(), isOwn)) return;
-    this.#outlet.state(state, origin);
+    this.#broadcaster.state(state, origin);
     this.#show(state, this.#isThere(state));
   }
 

@@ -17,8 +17,8 @@ import { Allowance, Allowances } from './allowance.ts';
 
 /** Dials before backoff starts, on a host where no peer was found. A peer has up to 16 addresses and may start late. */
 const freeDials = 32;
-const firstRestMs = 1_000;
-const longestRestMs = 3_600_000;
+const firstBackoffMs = 1_000;
+const maxBackoffMs = 3_600_000;
 /** The rate and burst of failed dials for one peer, on a host where peers were found. */
 const dialsPerSecond = 5;
 const dialBurst = 100;
@@ -28,13 +28,13 @@ const peersPerHost = 5;
 const maxHosts = 4_096;
 
 interface Host {
-  futile: number;
-  restsUntil: number;
+  failures: number;
+  retryAt: number;
   /** Set once a peer has been found on this host. */
   known: Allowance | undefined;
 }
 
-export class FutileDials {
+export class DialBackoff {
   readonly #clock: Clock;
   readonly #hosts = new Map<string, Host>();
   /** Keyed by host and peer, for hosts where a peer was found. */
@@ -45,28 +45,28 @@ export class FutileDials {
     this.#peers = new Allowances(clock, dialsPerSecond, dialBurst);
   }
 
-  /** Returns whether `peer` may be dialled at `host` now. If so, the dial counts as failed until `met` is called. */
+  /** Returns whether `peer` may be dialled at `host` now. If so, the dial counts as failed until `onReached` is called. */
   begin(host: string, peer: NodeId | undefined): boolean {
-    const there = this.#recall(host);
+    const there = this.#hostOf(host);
     if (there.known !== undefined) return this.#peers.of(`${host} ${peer}`).allows() && there.known.allows();
     const now = this.#clock.now();
-    if (now < there.restsUntil) return false;
-    there.futile += 1;
-    const rest = firstRestMs * 2 ** (there.futile - freeDials);
-    if (there.futile >= freeDials) there.restsUntil = now + Math.min(longestRestMs, rest);
+    if (now < there.retryAt) return false;
+    there.failures += 1;
+    const backoffMs = firstBackoffMs * 2 ** (there.failures - freeDials);
+    if (there.failures >= freeDials) there.retryAt = now + Math.min(maxBackoffMs, backoffMs);
     return true;
   }
 
   /** Records that the peer was found at `host`. Either side may have dialled. */
-  met(host: string, peer: NodeId | undefined): void {
-    const there = this.#recall(host);
+  onReached(host: string, peer: NodeId | undefined): void {
+    const there = this.#hostOf(host);
     there.known ??= new Allowance(this.#clock, peersPerHost * dialsPerSecond, peersPerHost * dialBurst);
     there.known.giveBack(1);
     this.#peers.of(`${host} ${peer}`).giveBack(1);
   }
 
-  #recall(host: string): Host {
-    const there = this.#hosts.get(host) ?? { futile: 0, restsUntil: 0, known: undefined };
+  #hostOf(host: string): Host {
+    const there = this.#hosts.get(host) ?? { failures: 0, retryAt: 0, known: undefined };
     keepNewest(this.#hosts, host, there, maxHosts);
     return there;
   }

@@ -28,7 +28,7 @@ export interface Answer {
   onSent(): void;
 }
 
-export interface WireParts {
+export interface DocumentChannelParts {
   readonly clock: Clock;
   /** The milliseconds of this node's time that the peer may use. */
   readonly budget: TokenBucket;
@@ -41,20 +41,20 @@ export interface WireParts {
   readonly onClosed: () => void;
 }
 
-export class Wire {
+export class DocumentChannel {
   /** Grows whenever the peer sends or reads something. */
   progress = 0;
   readonly #channel: Channel;
-  readonly #parts: WireParts;
+  readonly #parts: DocumentChannelParts;
   readonly #closed = new AbortController();
   readonly #answers = new Set<Answer>();
-  readonly #onRoom = new Set<() => void>();
+  readonly #drainListeners = new Set<() => void>();
   #isAnswering = false;
   /** The bytes sent since the channel's buffer became full. Undefined while it is not. */
   #backlog: number | undefined;
   #coming: { readonly name: string; readonly total: number; readonly pieces: Uint8Array[] } | undefined;
 
-  constructor(channel: Channel, parts: WireParts) {
+  constructor(channel: Channel, parts: DocumentChannelParts) {
     this.#channel = channel;
     this.#parts = parts;
     // The only errors that reach here are those that ended the channel. Its owner opens another.
@@ -63,13 +63,13 @@ export class Wire {
   }
 
   /** True if the peer is so far behind that it should get no more updates. */
-  get isCrowded(): boolean {
+  get isCongested(): boolean {
     return (this.#backlog ?? 0) > maxBacklogBytes;
   }
 
-  /** Calls `listener` once, when a crowded channel has room again. */
-  onRoom(listener: () => void): void {
-    this.#onRoom.add(listener);
+  /** Calls `listener` once, when a congested channel has drained. */
+  onDrain(listener: () => void): void {
+    this.#drainListeners.add(listener);
   }
 
   /** Returns false if the channel's buffer is full. The frame is sent all the same. */
@@ -124,8 +124,8 @@ export class Wire {
   #onDrained(): void {
     this.#backlog = undefined;
     this.progress += 1;
-    const listeners = [...this.#onRoom];
-    this.#onRoom.clear();
+    const listeners = [...this.#drainListeners];
+    this.#drainListeners.clear();
     for (const listener of listeners) listener();
   }
 

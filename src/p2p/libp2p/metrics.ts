@@ -6,7 +6,7 @@
 import type { Metrics } from '@libp2p/interface';
 import type { Meter, ObservableCallback } from '@opentelemetry/api';
 
-interface Terms {
+interface MetricOptions {
   readonly label?: string;
   readonly help?: string;
   readonly calculate?: () => unknown;
@@ -16,7 +16,7 @@ type Values = Readonly<Record<string, number | true | undefined>>;
 
 const byLabel = (given: number | Values = 1): Values => (typeof given === 'object' ? given : { '': given });
 
-export class Libp2pFigures {
+export class Libp2pMetrics {
   readonly #meter: Meter;
   readonly #stopped: (() => void)[] = [];
 
@@ -32,9 +32,9 @@ export class Libp2pFigures {
 
   /** The object to pass to libp2p as `metrics`. */
   get metrics(): Metrics {
-    const gauge = (name: string, terms?: Terms) => this.#sampled('createObservableGauge', name, terms);
-    const counter = (name: string, terms?: Terms) => this.#sampled('createObservableCounter', name, terms);
-    const histogram = (name: string, terms?: Terms) => this.#histogram(name, terms);
+    const gauge = (name: string, options?: MetricOptions) => this.#sampled('createObservableGauge', name, options);
+    const counter = (name: string, options?: MetricOptions) => this.#sampled('createObservableCounter', name, options);
+    const histogram = (name: string, options?: MetricOptions) => this.#histogram(name, options);
     const all = {
       start: () => this.start(),
       stop: () => this.stop(),
@@ -56,15 +56,15 @@ export class Libp2pFigures {
   }
 
   /** Creates a gauge or counter, with one value per label, that libp2p either sets or calculates on demand. */
-  #sampled(make: 'createObservableGauge' | 'createObservableCounter', name: string, terms: Terms = {}) {
-    const { label = 'kind', calculate } = terms;
+  #sampled(make: 'createObservableGauge' | 'createObservableCounter', name: string, options: MetricOptions = {}) {
+    const { label = 'kind', calculate } = options;
     const values = new Map<string, number>();
     const change = (given: number | Values | undefined, by: (old: number, value: number) => number): void => {
       for (const [key, value] of Object.entries(byLabel(given))) {
         values.set(key, by(values.get(key) ?? 0, Number(value)));
       }
     };
-    const instrument = this.#meter[make](nameOf(name), { description: descriptionOf(name, terms) });
+    const instrument = this.#meter[make](nameOf(name), { description: descriptionOf(name, options) });
     const collect: ObservableCallback = async (result) => {
       if (calculate !== undefined) change((await calculate()) as number | Values, (_old, value) => value);
       for (const [key, value] of values) result.observe(value, key === '' ? {} : { [label]: key });
@@ -80,9 +80,9 @@ export class Libp2pFigures {
     };
   }
 
-  #histogram(name: string, terms: Terms = {}) {
-    const { label = 'kind' } = terms;
-    const instrument = this.#meter.createHistogram(nameOf(name), { description: descriptionOf(name, terms) });
+  #histogram(name: string, options: MetricOptions = {}) {
+    const { label = 'kind' } = options;
+    const instrument = this.#meter.createHistogram(nameOf(name), { description: descriptionOf(name, options) });
     const record = (key: string, value: number): void => instrument.record(value, key === '' ? {} : { [label]: key });
     return {
       observe: (given: number | Values) => {
@@ -101,7 +101,7 @@ function timer(record: (seconds: number) => void): () => void {
 
 /** Strips `_total`. Prometheus expects that suffix only on counters, and the exporter adds it there. */
 const nameOf = (name: string): string => name.replace(/_total$/, '');
-const descriptionOf = (name: string, { help }: Terms): string =>
+const descriptionOf = (name: string, { help }: MetricOptions): string =>
   help ??
   `Libp2p: ${nameOf(name)
     .replace(/^libp2p_/, '')

@@ -1,12 +1,12 @@
-/** Lets a few owners in at a time, in the order in which they asked. */
+/** A semaphore for loaded documents: a few permits, granted in the order of the requests. */
 
-export interface Ticket {
+export interface Permit {
   readonly isGranted: boolean;
   /** Frees the slot, or gives up waiting for it. Idempotent. */
   release(): void;
 }
 
-export class Slots {
+export class LoadPermits {
   readonly #waiting = new Set<() => void>();
   #free: number;
 
@@ -15,23 +15,23 @@ export class Slots {
   }
 
   /** `onGranted` may be called before this returns. */
-  request(onGranted: () => void): Ticket {
+  request(onGranted: () => void): Permit {
     const grant = (): void => {
       this.#free -= 1;
       this.#waiting.delete(grant);
-      ticket.isGranted = true;
+      permit.isGranted = true;
       onGranted();
     };
     const release = (): void => {
       this.#waiting.delete(grant);
-      if (!ticket.isGranted) return;
-      ticket.isGranted = false;
+      if (!permit.isGranted) return;
+      permit.isGranted = false;
       this.#free += 1;
       this.#waiting.values().next().value?.();
     };
-    const ticket = { isGranted: false, release };
+    const permit = { isGranted: false, release };
     if (this.#free > 0) grant();
     else this.#waiting.add(grant);
-    return ticket;
+    return permit;
   }
 }

@@ -12,7 +12,7 @@ import { within } from '../../base/runtime/waiting.ts';
 /** How much later than the dialler the listener may fail. An estimate: both fail in the same handshake. */
 const waitMs = 300;
 
-export class SelfMeetings {
+export class SelfDials {
   readonly #clock: Clock;
   readonly #waiting = new Set<() => void>();
   #lastFailureAt = Number.NEGATIVE_INFINITY;
@@ -24,12 +24,12 @@ export class SelfMeetings {
   /** Resolves to true if the listener has lost a connection since `since`, or loses one shortly. */
   async explain(since: number): Promise<boolean> {
     if (this.#lastFailureAt >= since) return true;
-    const met = Promise.withResolvers<true>();
-    const onFailure = (): void => met.resolve(true);
+    const failed = Promise.withResolvers<true>();
+    const onFailure = (): void => failed.resolve(true);
     this.#waiting.add(onFailure);
-    const isMet = await within(this.#clock, waitMs, met.promise);
+    const hasFailed = await within(this.#clock, waitMs, failed.promise);
     this.#waiting.delete(onFailure);
-    return isMet === true;
+    return hasFailed === true;
   }
 
   /** Records that the listener lost a connection in its handshake. Returns true if a dial was waiting for that. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { WaitingRoom } from '../../../src/p2p/admission/waiting-room.ts';
+import { PendingConnections } from '../../../src/p2p/admission/pending-connections.ts';
 
 function room() {
   const clock = {
@@ -10,7 +10,7 @@ function room() {
     after: () => ({ cancel: () => undefined }),
   };
   const lost: string[] = [];
-  const waiting = new WaitingRoom(clock);
+  const waiting = new PendingConnections(clock);
   const enter = (address: string, name = address) => waiting.enter(address, () => lost.push(name));
   return { clock, lost, enter };
 }

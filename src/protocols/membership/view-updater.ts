@@ -13,7 +13,7 @@ import type { MembershipView, Moment, ViewChange } from './view.ts';
  */
 const entryRates = { perSecond: 50, burst: 500 };
 
-export interface ViewKeeperHost {
+export interface ViewUpdaterHost {
   readonly feeds: Feeds;
   readonly view: MembershipView;
   readonly clock: Clock;
@@ -26,8 +26,8 @@ export interface ViewKeeperHost {
   readonly onSettled: () => void;
 }
 
-export class ViewKeeper {
-  readonly #host: ViewKeeperHost;
+export class ViewUpdater {
+  readonly #host: ViewUpdaterHost;
   readonly #pace: EntryPace;
   #unsubscribe: (() => void) | undefined;
   /** Rings when an unreachable member is due to be removed. */
@@ -35,7 +35,7 @@ export class ViewKeeper {
   #isSettling = false;
   #mustRecompute = false;
 
-  constructor(host: ViewKeeperHost) {
+  constructor(host: ViewUpdaterHost) {
     this.#host = host;
     const look = (author: NodeId, keys: readonly string[]): void => {
       this.#apply(author, keys);

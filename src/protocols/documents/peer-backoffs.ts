@@ -5,11 +5,11 @@ import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import type { LeaveReason } from './frames.ts';
 
-const [firstRestMs, lastRestMs] = [100, 60_000];
+const [firstBackoffMs, maxBackoffMs] = [100, 60_000];
 /** After a refusal. The next try may move the whole document. */
 const leastRefusedMs = 2_000;
 
-interface Setback {
+interface PeerBackoff {
   /** The peer's stamp at the time. With another, it is tried at once. */
   readonly stamp: number | undefined;
   readonly backoff: Backoff;
@@ -17,8 +17,8 @@ interface Setback {
   readonly refusal: { readonly reason: LeaveReason; readonly by: 'us' | 'them' } | undefined;
 }
 
-export class Setbacks {
-  readonly #peers = new Map<NodeId, Setback>();
+export class PeerBackoffs {
+  readonly #peers = new Map<NodeId, PeerBackoff>();
   readonly #rng: Rng;
   readonly #stampOf: (peer: NodeId) => number | undefined;
 
@@ -29,8 +29,8 @@ export class Setbacks {
 
   add(peer: NodeId, reason: LeaveReason, by: 'us' | 'them', now: number): void {
     const known = this.#peers.get(peer);
-    const isRecent = known !== undefined && now - known.until < lastRestMs;
-    const backoff = isRecent ? known.backoff : new Backoff(this.#rng, firstRestMs, lastRestMs);
+    const isRecent = known !== undefined && now - known.until < maxBackoffMs;
+    const backoff = isRecent ? known.backoff : new Backoff(this.#rng, firstBackoffMs, maxBackoffMs);
     const isRefusal = reason !== 'done' && reason !== 'not held';
     const until = now + backoff.next(isRefusal ? leastRefusedMs : 0);
     this.#peers.set(peer, {
@@ -42,7 +42,7 @@ export class Setbacks {
   }
 
   /** Returns the time before which the peer is left alone. */
-  restsUntil(peer: NodeId): number {
+  retryAt(peer: NodeId): number {
     return this.#peers.get(peer)?.until ?? Number.NEGATIVE_INFINITY;
   }
 

@@ -1,9 +1,9 @@
 /**
- * Where a peer's streams enter a connection. A door offers the peer only the protocols that it may use at the moment,
+ * Where a peer's streams enter a connection. A gate offers the peer only the protocols that it may use at the moment,
  * so that it cannot even learn which others exist. It stays shut until the connection has its session.
  *
  * Our Yamux negotiates protocols and limits strangers itself. A transport that brings its own muxer, such as QUIC,
- * gets the same from `ForeignDoor`.
+ * gets the same from `ForeignMuxerGate`.
  */
 import type {
   Connection,
@@ -20,56 +20,56 @@ import { setReading } from './message-streams.ts';
 import { hardenedYamux, MuxerViolation } from './muxer.ts';
 import { ProtocolChoice } from './protocol-choice.ts';
 
-/** The streams that a stranger may open in all, through a foreign door. */
+/** The streams that a stranger may open in all, through a foreign muxer's gate. */
 const maxStrangerOpenings = 8;
-/** The streams of one connection that may be waiting at a foreign door. */
+/** The streams of one connection that may be waiting at a foreign muxer's gate. */
 const maxWaiting = 128;
 /** How long such a stream may take to name its protocol. */
 const waitingMs = 10_000;
 
-export interface Keeper {
+export interface GatePolicy {
   protocols(): readonly string[];
   /** Returns a promise while the peer's `accept` is due. Streams that are not ordered can overtake it. */
   decision(): Promise<unknown> | undefined;
 }
 
-export interface Door {
+export interface ProtocolGate {
   /** When the peer last sent something. */
   readonly heardAt: number;
   /** The transport has brought the muxer. */
   readonly hasOwnMuxer: boolean;
-  open(keeper: Keeper): void;
+  open(policy: GatePolicy): void;
   /** Lifts the limits for strangers. The peer may now open streams at the rate that `openings` allows. */
-  letIn(openings: Allowance): void;
+  admit(openings: Allowance): void;
   /** Counts the data of a stream for `heardAt`. The stream must have its reader already. */
   watch(stream: Stream): void;
 }
 
 /** A connection does not show its muxer, but it shows the muxer's list of streams. */
-const doors = new WeakMap<Stream[], Door>();
+const gates = new WeakMap<Stream[], ProtocolGate>();
 
-export function doorOf(connection: Connection): Door | undefined {
-  return doors.get(connection.streams);
+export function gateOf(connection: Connection): ProtocolGate | undefined {
+  return gates.get(connection.streams);
 }
 
-/** Returns our Yamux, with a door for each connection. */
-export function yamuxWithDoor(clock: Clock): () => StreamMuxerFactory {
+/** Returns our Yamux, with a gate for each connection. */
+export function yamuxWithGate(clock: Clock): () => StreamMuxerFactory {
   const yamux = (protocols: () => readonly string[]) => hardenedYamux({ clock, protocols })();
   const createStreamMuxer = (connection: MessageStream): StreamMuxer => {
-    let keeper: Keeper | undefined;
+    let policy: GatePolicy | undefined;
     connection.pause();
-    const muxer = yamux(() => keeper?.protocols() ?? []).createStreamMuxer(connection);
-    doors.set(muxer.streams, {
+    const muxer = yamux(() => policy?.protocols() ?? []).createStreamMuxer(connection);
+    gates.set(muxer.streams, {
       hasOwnMuxer: false,
       get heardAt() {
         return muxer.heardAt;
       },
       open(given) {
-        keeper = given;
+        policy = given;
         // Not at once: the other listeners must learn of the connection before its data can end it.
         queueMicrotask(() => setReading(connection, 'resume'));
       },
-      letIn: (openings) => muxer.letIn(openings),
+      admit: (openings) => muxer.admit(openings),
       watch: () => undefined,
     });
     return muxer;
@@ -77,26 +77,26 @@ export function yamuxWithDoor(clock: Clock): () => StreamMuxerFactory {
   return () => ({ protocol: yamux(() => []).protocol, createStreamMuxer });
 }
 
-/** Returns a transport's own muxer, with a door for each connection. */
-export function withDoor(factory: StreamMuxerFactory, clock: Clock): StreamMuxerFactory {
+/** Returns a transport's own muxer, with a gate for each connection. */
+export function withGate(factory: StreamMuxerFactory, clock: Clock): StreamMuxerFactory {
   return {
     protocol: factory.protocol,
     createStreamMuxer(connection) {
       const muxer = factory.createStreamMuxer(connection);
-      doors.set(muxer.streams, new ForeignDoor(muxer, connection, clock));
+      gates.set(muxer.streams, new ForeignMuxerGate(muxer, connection, clock));
       return muxer;
     },
   };
 }
 
 /** Holds back each stream that the muxer announces, and announces it again once it has a protocol. */
-class ForeignDoor implements Door {
+class ForeignMuxerGate implements ProtocolGate {
   heardAt: number;
   readonly hasOwnMuxer = true;
   readonly #muxer: StreamMuxer;
   readonly #connection: MessageStream;
   readonly #clock: Clock;
-  readonly #keeper = Promise.withResolvers<Keeper>();
+  readonly #policy = Promise.withResolvers<GatePolicy>();
   readonly #passed = new WeakSet<Stream>();
   #openings: Allowance | undefined;
   #strangerOpenings = 0;
@@ -117,11 +117,11 @@ class ForeignDoor implements Door {
     });
   }
 
-  open(keeper: Keeper): void {
-    this.#keeper.resolve(keeper);
+  open(policy: GatePolicy): void {
+    this.#policy.resolve(policy);
   }
 
-  letIn(openings: Allowance): void {
+  admit(openings: Allowance): void {
     this.#openings = openings;
   }
 
@@ -136,14 +136,14 @@ class ForeignDoor implements Door {
     this.#waiting += 1;
     const late = this.#clock.after(waitingMs, () => stream.abort(new Error('No protocol was named in time.')));
     try {
-      const keeper = await this.#keeper.promise;
-      await keeper.decision();
+      const policy = await this.#policy.promise;
+      await policy.decision();
       if (this.#openings === undefined && ++this.#strangerOpenings > maxStrangerOpenings) {
         throw new MuxerViolation('too many streams before it was let in');
       }
       if (this.#openings?.allows() === false) throw new Error('Streams are opened too fast.');
       // Some muxers name the protocol as they open a stream. The middleware checks those (connections.ts).
-      if (stream.protocol === '') await negotiate(stream, keeper);
+      if (stream.protocol === '') await negotiate(stream, policy);
     } finally {
       this.#waiting -= 1;
       late.cancel();
@@ -154,13 +154,13 @@ class ForeignDoor implements Door {
 }
 
 /** Sets the stream's protocol. Rejects if the stream ends first, or the opener is not honest. */
-function negotiate(stream: Stream, keeper: Keeper): Promise<void> {
+function negotiate(stream: Stream, policy: GatePolicy): Promise<void> {
   const choice = new ProtocolChoice();
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const onEnd = (): void => reject(new Error('The stream ended before it had a protocol.'));
   const onMessage = ({ data }: StreamMessageEvent): void => {
     try {
-      const heard = choice.hear(data.subarray(), keeper.protocols());
+      const heard = choice.receive(data.subarray(), policy.protocols());
       if (heard === undefined) throw new MuxerViolation('no protocol asked for');
       stream.send(heard.answer);
       if (heard.protocol === undefined) return;

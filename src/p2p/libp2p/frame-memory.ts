@@ -2,22 +2,22 @@
  * A memory budget for the large, partly received frames of one connection. Without it, a peer could exhaust memory
  * by starting frames and never finishing them. A frame that does not fit pauses its stream, which blocks its sender.
  *
- * Invariant. A single frame always fits, however large, and a frame that has room can finish. So there is no deadlock.
+ * Invariant. A single frame always fits, however large, and a frame that has memory can finish. So there is no deadlock.
  */
 
 /** The total bytes of all large frames. A single frame may exceed this. */
-const roomBytes = 16_777_216;
+const budgetBytes = 16_777_216;
 
 interface Waiting {
   readonly bytes: number;
   readonly granted: () => void;
 }
 
-export class FrameRoom {
+export class FrameMemory {
   #taken = 0;
   #waiting: Waiting[] = [];
 
-  /** Reserves room and returns true if it is available now. Otherwise calls `granted` once it has been reserved. */
+  /** Reserves memory and returns true if it is available now. Otherwise calls `granted` once it has been reserved. */
   take(bytes: number, granted: () => void): boolean {
     if (this.#fits(bytes) && this.#waiting.length === 0) {
       this.#taken += bytes;
@@ -28,7 +28,7 @@ export class FrameRoom {
   }
 
   /** Releases a reservation, or cancels one that is still pending. */
-  leave(bytes: number, granted: () => void): void {
+  release(bytes: number, granted: () => void): void {
     const waiting = this.#waiting.filter((each) => each.granted !== granted);
     if (waiting.length === this.#waiting.length) this.#taken -= bytes;
     this.#waiting = waiting;
@@ -40,6 +40,6 @@ export class FrameRoom {
   }
 
   #fits(bytes: number): boolean {
-    return this.#taken === 0 || this.#taken + bytes <= roomBytes;
+    return this.#taken === 0 || this.#taken + bytes <= budgetBytes;
   }
 }
