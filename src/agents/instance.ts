@@ -22,7 +22,7 @@ import type { StateStore } from './states/state-store.ts';
 export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
-  readonly messaging: Pick<LocalMessaging, 'hold' | 'rest' | 'progressOf'>;
+  readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf'>;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -254,7 +254,7 @@ export class AgentInstance {
   async #finishMailbox(): Promise<void> {
     const { clock, messaging } = this.#parts;
     const { stopTimeoutMs, startTimeoutMs } = this.kind.config;
-    const rested = messaging.rest(this.id);
+    const rested = messaging.whenIdle(this.id);
     const lastAt = clock.now() + startTimeoutMs;
     for (let before = -1; clock.now() < lastAt; await within(clock, stopTimeoutMs, rested)) {
       const { ended, isBusy } = messaging.progressOf(this.id);

@@ -10,9 +10,9 @@ import type { AgentId, Value } from '../base/value.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
-import type { AgentKeeper } from '../protocols/messaging/kept-agents.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
@@ -88,7 +88,7 @@ const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
 export class MeshAgents implements Agents {
   /** What messaging must know of these agents. */
-  readonly keeper: AgentKeeper;
+  readonly manager: AgentManager;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
@@ -137,7 +137,7 @@ export class MeshAgents implements Agents {
         start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
       },
     });
-    this.keeper = {
+    this.manager = {
       rulesOf: (id) => this.#rulesOf(id),
       keeps: (id) => supervised.keeps(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
@@ -280,7 +280,7 @@ export class MeshAgents implements Agents {
       options: Options | undefined,
       deliver: (message: unknown, options: Options | undefined) => Promise<Result>,
     ): Promise<Result> =>
-      messaging.lines.takes(id)
+      messaging.sendQueues.takes(id)
         ? deliver(message, options)
         : this.#supervised.startAndSend(kind, id, message, options, deliver);
     const target: RefTarget = {

@@ -206,7 +206,12 @@ export async function assemble<Custom>(
           status: () => coordination.coordination.status(),
         });
   if (options.replicate === 'zone') {
-    messaging.lines.waker = new RelayedWaker({ clock: of('agents').clock, membership, registry: agents, messaging });
+    messaging.sendQueues.waker = new RelayedWaker({
+      clock: of('agents').clock,
+      membership,
+      registry: agents,
+      messaging,
+    });
   }
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,

@@ -8,8 +8,8 @@ import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { holdsAll, type Membership } from '../../protocols/membership/membership.ts';
-import type { Search, Spot, Waker } from '../../protocols/messaging/lines.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { kindOfId } from './kinds.ts';
@@ -43,14 +43,14 @@ export class RelayedWaker implements Waker {
     return this.mayWake(id) ? this.#kinds.get(kindOfId(id)) : undefined;
   }
 
-  spotOf(id: AgentId): Spot | undefined {
+  addressOf(id: AgentId): AgentAddress | undefined {
     const record = this.#parts.registry.lookup(id);
     return record && { node: record.node, claim: isClaimOfWake(record.claimedAt) ? record.claimedAt : undefined };
   }
 
   learn(id: AgentId): Promise<void> | undefined {
     const kind = kindOfId(id);
-    const spot = this.spotOf(id);
+    const spot = this.addressOf(id);
     if (kind === '' || this.#kinds.has(kind) || (spot !== undefined && spot.claim === undefined)) return undefined;
     const learning = this.#learning.get(kind) ?? this.#learn(kind).finally(() => this.#learning.delete(kind));
     this.#learning.set(kind, learning);
@@ -63,7 +63,7 @@ export class RelayedWaker implements Waker {
     if (v.is(kindAnswer, answer)) this.#kinds.set(kind, answer.timeoutMs);
   }
 
-  async find(id: AgentId, search: Search): Promise<Spot | undefined> {
+  async find(id: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined> {
     const { clock, registry } = this.#parts;
     for (let turn = 0; search.isWanted(); turn++) {
       try {
@@ -84,7 +84,7 @@ export class RelayedWaker implements Waker {
     return undefined;
   }
 
-  late(id: AgentId, { why = 'it has not woken yet' }: Pick<Search, 'why'>, after: string): QuorateError {
+  late(id: AgentId, { why = 'it has not woken yet' }: Pick<WakeAttempt, 'why'>, after: string): QuorateError {
     return new QuorateError('TIMED_OUT', `Agent '${id}' was not ready within ${after}: ${printable(why)}.`, { id });
   }
 

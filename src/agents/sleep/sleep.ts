@@ -12,8 +12,8 @@ import { every, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import type { Search, Spot } from '../../protocols/messaging/lines.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { AgentAddress, WakeAttempt } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { AgentStatus } from '../agents.ts';
@@ -76,7 +76,7 @@ export class Sleep {
     this.#placer = placer;
     this.#host = new Host({ ...parts, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     this.#waker = new MeshWaker({ ...parts, kinds, placer, admits: this.admits });
-    parts.messaging.lines.waker = this.#waker;
+    parts.messaging.sendQueues.waker = this.#waker;
     this.#serve();
   }
 
@@ -187,7 +187,7 @@ export class Sleep {
     const leave = async (id: AgentId): Promise<void> => {
       await this.#host.end(id, { why: 'leaving' });
       // The casts that were left in its mailbox.
-      if (hasOther()) await messaging.lines.handedOver(id);
+      if (hasOther()) await messaging.sendQueues.handedOver(id);
     };
     const ids = this.#host.ids().filter((id) => kindOfId(id) === kind);
     const left = Promise.all(ids.map(leave));
@@ -229,13 +229,13 @@ export class Sleep {
     id: AgentId,
     options: WakeOptions,
     { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions,
-  ): Promise<Spot> {
+  ): Promise<AgentAddress> {
     using late = new Deadline(this.#parts.clock, timeoutMs, () => this.#waker.late(id, search, duration(timeoutMs)));
     const over = firstOf(late.signal, signal);
-    const search: Search = { refused: undefined, why: undefined, isWanted: () => !over.aborted };
+    const search: WakeAttempt = { refused: undefined, why: undefined, isWanted: () => !over.aborted };
     const spot = await untilAborted(this.#waker.find(id, search, options), over);
     over.throwIfAborted();
-    return spot as Spot;
+    return spot as AgentAddress;
   }
 
   /** Puts an agent to sleep. Resolves with false if it was not awake. */

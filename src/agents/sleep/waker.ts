@@ -9,8 +9,8 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
-import type { Search, Spot, Waker } from '../../protocols/messaging/lines.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { recordLeaseMs } from '../states/commands.ts';
@@ -53,7 +53,7 @@ const askMs = 10_000;
 /** The most nodes that are asked without a pause. */
 const maxHops = 4;
 
-const isSame = (a: Spot, b: Spot | undefined): boolean => a.node === b?.node && a.claim === b.claim;
+const isSame = (a: AgentAddress, b: AgentAddress | undefined): boolean => a.node === b?.node && a.claim === b.claim;
 
 export class MeshWaker implements Waker {
   readonly #parts: WakerParts;
@@ -70,7 +70,7 @@ export class MeshWaker implements Waker {
     return this.#parts.kinds.timeoutOf(id);
   }
 
-  spotOf(id: AgentId): Spot | undefined {
+  addressOf(id: AgentId): AgentAddress | undefined {
     const { registry, kinds, entries, admits } = this.#parts;
     const record = registry.lookup(id);
     if (record === undefined) return undefined;
@@ -80,12 +80,16 @@ export class MeshWaker implements Waker {
   }
 
   /** Also resolves with undefined if the agent is no longer an orphan. */
-  async find(id: AgentId, search: Search, { node: first, ...options }: WakeOptions = {}): Promise<Spot | undefined> {
+  async find(
+    id: AgentId,
+    search: WakeAttempt,
+    { node: first, ...options }: WakeOptions = {},
+  ): Promise<AgentAddress | undefined> {
     const { clock } = this.#parts;
     let { refused } = search;
     for (let pauseMs = firstPauseMs; search.isWanted(); pauseMs = Math.min(longestPauseMs, 2 * pauseMs)) {
       // The registry may still show an orphan on the lost node.
-      const known = options.isOrphan ? undefined : this.spotOf(id);
+      const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
       const found = await this.#try({ id, ...options }, first ?? refused?.node, search);
       if (found === 'absent') return undefined;
@@ -97,7 +101,11 @@ export class MeshWaker implements Waker {
     return undefined;
   }
 
-  async #try(request: WakeRequest, first: NodeId | undefined, search: Search): Promise<Spot | 'absent' | undefined> {
+  async #try(
+    request: WakeRequest,
+    first: NodeId | undefined,
+    search: WakeAttempt,
+  ): Promise<AgentAddress | 'absent' | undefined> {
     const { kinds, supervised, placer, entries } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
@@ -124,9 +132,9 @@ export class MeshWaker implements Waker {
     return undefined;
   }
 
-  async #supervise({ id, input }: WakeRequest, search: Search): Promise<Spot | undefined> {
+  async #supervise({ id, input }: WakeRequest, search: WakeAttempt): Promise<AgentAddress | undefined> {
     search.why = await this.#parts.supervised.start(id, input as Value);
-    return this.spotOf(id);
+    return this.addressOf(id);
   }
 
   async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
@@ -143,16 +151,19 @@ export class MeshWaker implements Waker {
   }
 
   /** Looks for an agent on behalf of a node that does not know its hosts. */
-  async findForOther(id: AgentId, refused: Spot | undefined): Promise<{ spot?: Spot | undefined; why?: string }> {
+  async findForOther(
+    id: AgentId,
+    refused: AgentAddress | undefined,
+  ): Promise<{ spot?: AgentAddress | undefined; why?: string }> {
     const { clock } = this.#parts;
-    if (!this.mayWake(id)) return { spot: this.spotOf(id), why: 'its kind no longer has idleMs' };
+    if (!this.mayWake(id)) return { spot: this.addressOf(id), why: 'its kind no longer has idleMs' };
     const lastAt = clock.now() + findMs;
-    const search: Search = { refused, why: undefined, isWanted: () => clock.now() < lastAt };
+    const search: WakeAttempt = { refused, why: undefined, isWanted: () => clock.now() < lastAt };
     const spot = await this.find(id, search);
     return spot === undefined ? { why: this.#whyLate(id, search.why) } : { spot };
   }
 
-  late(id: AgentId, { why }: Pick<Search, 'why'>, after: string): QuorateError {
+  late(id: AgentId, { why }: Pick<WakeAttempt, 'why'>, after: string): QuorateError {
     const kind = kindOfId(id);
     const text = `Agent '${id}' was not ready within ${after}: ${this.#whyLate(id, why)}.`;
     return new QuorateError('TIMED_OUT', text, { id, kind, hosts: this.#parts.kinds.hosts.of(kind).length });

@@ -9,7 +9,7 @@ import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
 import type { CastOptions } from '../../protocols/messaging/call-options.ts';
-import { type AgentKeeper, againMs } from '../../protocols/messaging/kept-agents.ts';
+import { type AgentManager, resendMs } from '../../protocols/messaging/managed-agents.ts';
 import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/outcome.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
@@ -35,7 +35,7 @@ export type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 const defaultTimeoutMs = 60_000;
 const momentMs = 1_000;
 
-export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
+export class SupervisedAgents implements Omit<AgentManager, 'rulesOf'> {
   readonly #parts: SupervisedAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
@@ -159,7 +159,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
       options?.timeoutMs === undefined
         ? options
         : { ...options, timeoutMs: Math.max(1, Math.ceil(beganAt + options.timeoutMs - clock.now())) };
-    const lastTryAt = beganAt + (options?.timeoutMs ?? defaultTimeoutMs) - againMs;
+    const lastTryAt = beganAt + (options?.timeoutMs ?? defaultTimeoutMs) - resendMs;
     for (let misses = 0; ; misses++) {
       const waits = misses > 0 || !this.#mayStart(id);
       if (waits) await this.#untilStartable(id, (rest() ?? {}) as WaitOptions);
@@ -177,7 +177,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
         if (misses > 0 && isHopeless) throw error;
       }
       // This node may not have heard of the end yet.
-      if (misses > 0) await pause(clock, againMs);
+      if (misses > 0) await pause(clock, resendMs);
     }
   }
 

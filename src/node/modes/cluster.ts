@@ -259,7 +259,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       locate,
       entries: this.#stores.entries,
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
-      onKnown: () => this.#registry.judgeAgain(),
+      onKnown: () => this.#registry.verifyPending(),
     });
     return this.#coordination;
   }

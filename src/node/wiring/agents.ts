@@ -50,8 +50,8 @@ export function agentsOver<Custom>(
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
-  messaging.kept.keeper = agents.keeper;
-  parts.registry.replicasOf = (kind) => agents.keeper.replicasOf(kind);
+  messaging.managed.manager = agents.manager;
+  parts.registry.replicasOf = (kind) => agents.manager.replicasOf(kind);
   return agents;
 }
 

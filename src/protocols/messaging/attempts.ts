@@ -16,7 +16,7 @@ import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts'
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';
 import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
-import type { ReplicaCriteria } from './kept-agents.ts';
+import type { ReplicaCriteria } from './managed-agents.ts';
 import { invitesRetry, isUndelivered } from './outcome.ts';
 import { Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';

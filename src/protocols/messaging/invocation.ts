@@ -25,7 +25,7 @@ export interface MessageHeader {
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
-  /** The `claimedAt` of the only registration that may take the message (see `lines.ts`). */
+  /** The `claimedAt` of the only registration that may take the message (see `send-queues.ts`). */
   readonly claim?: number | undefined;
 }
 

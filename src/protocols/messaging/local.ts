@@ -24,15 +24,15 @@ import type { CallPolicy } from './call-policy.ts';
 import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
-import type { KeptAgents } from './kept-agents.ts';
 import { type AgentLimits, defaultMessagingLimits, type MessagingLimits } from './limits.ts';
-import type { SendQueues } from './lines.ts';
+import type { ManagedAgents } from './managed-agents.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { rejected } from './outcome.ts';
 import { checkMessageOptions, copyOptions, Outgoing } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef } from './ref.ts';
 import { type AgentLocator, type Located, Router } from './router.ts';
+import type { SendQueues } from './send-queues.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
 
 export interface LocalMessagingOptions {
@@ -79,8 +79,8 @@ export class LocalMessaging implements Messaging {
   seek: LocalMessagingOptions['seek'];
   readonly #telemetry: Telemetry | undefined;
   readonly #finder: AgentFinder;
-  readonly kept: KeptAgents;
-  readonly lines: SendQueues;
+  readonly managed: ManagedAgents;
+  readonly sendQueues: SendQueues;
 
   constructor(options: LocalMessagingOptions) {
     this.self = options.self;
@@ -98,7 +98,7 @@ export class LocalMessaging implements Messaging {
       clock: options.clock,
       scoped: (invocation) => this.#scoped(invocation),
       sendOn: (...message) => this.router.sendOn(...message),
-      rulesOfKind: (agent) => this.kept.keeper?.rulesOf(agent),
+      rulesOfKind: (agent) => this.managed.manager?.rulesOf(agent),
       receipts: options.receipts,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),
@@ -111,8 +111,8 @@ export class LocalMessaging implements Messaging {
         this.callRemote(record, outgoing, isCast, resolve, reject),
       streamRemote: (...stream) => this.streamRemote(...stream),
     });
-    this.kept = this.router.kept;
-    this.lines = this.router.lines;
+    this.managed = this.router.managed;
+    this.sendQueues = this.router.sendQueues;
   }
 
   protected get stopped(): boolean {
@@ -199,7 +199,7 @@ export class LocalMessaging implements Messaging {
     if (this.stopped) return;
     this.router.stopped = true;
     this.dispatcher.stop();
-    this.lines.stop();
+    this.sendQueues.stop();
   }
 
   /**
@@ -211,7 +211,7 @@ export class LocalMessaging implements Messaging {
   }
 
   /** See `AgentQueues.whenIdle`. */
-  rest(agent: AgentId): Promise<void> {
+  whenIdle(agent: AgentId): Promise<void> {
     return this.dispatcher.queues.whenIdle(agent);
   }
 
@@ -370,8 +370,8 @@ export class LocalMessaging implements Messaging {
 
   #seek(target: AgentId | Criteria): Promise<void> | undefined {
     if (typeof target !== 'string') return this.seek?.(target);
-    const seek = (): Promise<void> | undefined => (this.lines.takes(target) ? undefined : this.seek?.(target));
-    return this.lines.waker?.learn?.(target)?.then(seek) ?? seek();
+    const seek = (): Promise<void> | undefined => (this.sendQueues.takes(target) ? undefined : this.seek?.(target));
+    return this.sendQueues.waker?.learn?.(target)?.then(seek) ?? seek();
   }
 
   // Hooks for remote agents. `ClusterMessaging` overrides them.

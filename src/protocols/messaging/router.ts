@@ -10,13 +10,13 @@ import { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
-import { KeptAgents, type ReplicaCriteria } from './kept-agents.ts';
 import type { MessagingLimits } from './limits.ts';
-import { type QueuedMessage, SendQueues } from './lines.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
+import { ManagedAgents, type ReplicaCriteria } from './managed-agents.ts';
 import { isUndelivered, notDelivered, rejected } from './outcome.ts';
 import { checkAgentId, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { type QueuedMessage, SendQueues } from './send-queues.ts';
 import type { AgentFinder } from './to-all.ts';
 
 /** The location of an agent. Every agent record satisfies this interface. */
@@ -53,9 +53,9 @@ export class Router {
   readonly budget: RetryBudget;
   readonly attempts: Attempts;
   /** Handles messages to agents that the mesh keeps running. */
-  readonly kept: KeptAgents;
+  readonly managed: ManagedAgents;
   /** Handles messages to agents that may be asleep. */
-  readonly lines: SendQueues;
+  readonly sendQueues: SendQueues;
   readonly #host: RouterHost;
   readonly #self: NodeId;
   readonly #clock: Clock;
@@ -75,8 +75,11 @@ export class Router {
       timeoutFor: (agent: AgentId) => this.timeoutFor(agent, undefined),
       checkOpen: (outgoing: Outgoing) => this.#checkOpen(outgoing),
     };
-    this.kept = new KeptAgents({ ...waiting, isRegistered: (agent) => this.#registry.lookup(agent) !== undefined });
-    this.lines = new SendQueues({
+    this.managed = new ManagedAgents({
+      ...waiting,
+      isRegistered: (agent) => this.#registry.lookup(agent) !== undefined,
+    });
+    this.sendQueues = new SendQueues({
       ...waiting,
       self: this.#self,
       deliver: (node, queued) => this.#deliver(node, queued),
@@ -103,11 +106,11 @@ export class Router {
 
   /** Wakes the agent if it is asleep. Rejects as a call to it would. */
   async wake(agent: AgentId, options: CastOptions): Promise<void> {
-    await this.lines.waker?.learn?.(agent);
-    if (!this.lines.takes(agent)) return;
+    await this.sendQueues.waker?.learn?.(agent);
+    if (!this.sendQueues.takes(agent)) return;
     const now = this.#clock.now();
     const deadlineAt = now + this.timeoutFor(agent, options);
-    await this.lines.awake(new Outgoing(this.#self, agent, undefined, now, deadlineAt, options, undefined));
+    await this.sendQueues.awake(new Outgoing(this.#self, agent, undefined, now, deadlineAt, options, undefined));
   }
 
   #deliver(node: NodeId, { outgoing, kind, resolve, reject }: QueuedMessage): void {
@@ -120,21 +123,21 @@ export class Router {
 
   sendOn(...[outgoing, isCast, resolve, reject]: Parameters<SendOn>): boolean {
     if (this.stopped) return false;
-    if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, kind: isCast ? 'cast' : 'call', resolve, reject });
+    if (this.sendQueues.takes(outgoing.agent)) {
+      this.sendQueues.send({ outgoing, kind: isCast ? 'cast' : 'call', resolve, reject });
       return true;
     }
     const cast = (): Promise<void> => this.sendCast(outgoing);
     const castAgain = (error: unknown): void =>
-      void this.kept.castAgain(outgoing, error, cast).then(resolve as () => void, reject);
+      void this.managed.castAgain(outgoing, error, cast).then(resolve as () => void, reject);
     const record = this.#registry.lookup(outgoing.agent);
     if (record !== undefined && record.node !== this.#self) {
       this.#host.callRemote(record, outgoing, isCast, resolve, isCast ? castAgain : reject);
       return true;
     }
-    const absence = this.kept.absence(outgoing);
+    const absence = this.managed.absence(outgoing);
     if (absence === undefined) {
-      if (!isCast || record !== undefined || this.kept.keeper === undefined) return false;
+      if (!isCast || record !== undefined || this.managed.manager === undefined) return false;
       castAgain(rejected(outgoing.agent, 'agent-gone')); // It may have finished on its next node already.
     } else if (isCast) absence.then(cast).then(resolve as () => void, castAgain);
     else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
@@ -142,14 +145,14 @@ export class Router {
   }
 
   replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
-    return this.stopped ? undefined : this.kept.replicas(target);
+    return this.stopped ? undefined : this.managed.replicas(target);
   }
 
   async sendCast(outgoing: Outgoing): Promise<void> {
-    if (this.lines.takes(outgoing.agent))
-      return new Promise((resolve, reject) => this.lines.send({ outgoing, kind: 'cast', resolve, reject }));
+    if (this.sendQueues.takes(outgoing.agent))
+      return new Promise((resolve, reject) => this.sendQueues.send({ outgoing, kind: 'cast', resolve, reject }));
     if (this.#dispatcher.has(outgoing.agent)) return castHere(this.#dispatcher, outgoing);
-    const absence = this.kept.absence(outgoing);
+    const absence = this.managed.absence(outgoing);
     if (absence !== undefined) return absence.then(() => this.sendCast(outgoing));
     const record = this.#locate(outgoing.agent);
     await new Promise<void>((resolve, reject) => this.#host.callRemote(record, outgoing, true, resolve, reject));
@@ -159,7 +162,7 @@ export class Router {
   timeoutFor(agent: AgentId, options: CastOptions | undefined): number {
     if (options?.timeoutMs !== undefined) return options.timeoutMs;
     const record = this.stopped ? undefined : this.#registry.lookup(agent);
-    const stated = record === undefined ? this.lines.waker?.timeoutOf(agent) : record.timeoutMs;
+    const stated = record === undefined ? this.sendQueues.waker?.timeoutOf(agent) : record.timeoutMs;
     return stated ?? this.#host.limits.defaultTimeoutMs;
   }
 
@@ -183,7 +186,7 @@ export class Router {
   #choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId {
     const exclude = [...(options?.resolve?.exclude ?? []), ...failed];
     const record = this.#registry.resolve(criteria, { ...options?.resolve, exclude });
-    const chosen = record?.id ?? this.kept.keeper?.awaited(criteria, exclude);
+    const chosen = record?.id ?? this.managed.manager?.awaited(criteria, exclude);
     if (chosen !== undefined) return chosen;
     throw new QuorateError(
       'NO_MATCH',
@@ -201,8 +204,8 @@ export class Router {
   }
 
   #sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void {
-    if (this.lines.takes(outgoing.agent)) {
-      this.lines.send({ outgoing, kind: 'call', resolve, reject });
+    if (this.sendQueues.takes(outgoing.agent)) {
+      this.sendQueues.send({ outgoing, kind: 'call', resolve, reject });
       return;
     }
     if (this.#dispatcher.has(outgoing.agent)) {
@@ -210,10 +213,10 @@ export class Router {
       return;
     }
     const again = (): void => this.#sendCall(outgoing, resolve, reject);
-    const absence = this.kept.absence(outgoing);
+    const absence = this.managed.absence(outgoing);
     if (absence !== undefined) absence.then(again).catch(reject);
     else {
-      const onError = this.kept.orAgain(outgoing, again, reject);
+      const onError = this.managed.orAgain(outgoing, again, reject);
       this.#host.callRemote(this.#locate(outgoing.agent), outgoing, false, resolve, onError);
     }
   }
@@ -228,7 +231,7 @@ export class Router {
     const deadlineAt = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (this.attempts.policy === undefined && options.onAnswered === undefined) {
       const agent = typeof target === 'string' ? target : this.#choose(target, options, []);
-      if (this.#registry.lookup(agent) !== undefined && !this.lines.takes(agent)) {
+      if (this.#registry.lookup(agent) !== undefined && !this.sendQueues.takes(agent)) {
         const outgoing = new Outgoing(this.#self, agent, message, beganAt, deadlineAt, options, scope);
         this.#checkOpen(outgoing);
         return this.#sendStream<Item>(outgoing, options);
@@ -256,8 +259,8 @@ export class Router {
       sendCall: (outgoing, resolve, reject) => this.#sendCall(outgoing, resolve, reject),
       sendCast: (outgoing) => this.sendCast(outgoing),
       whenPresent: async (outgoing, open) => {
-        if (this.lines.takes(outgoing.agent)) return this.lines.whileAwake(outgoing, open);
-        await this.kept.absence(outgoing);
+        if (this.sendQueues.takes(outgoing.agent)) return this.sendQueues.whileAwake(outgoing, open);
+        await this.managed.absence(outgoing);
         return open();
       },
       openStream: (outgoing, options) => this.#sendStream(outgoing, options),

@@ -220,7 +220,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   }
 
   /** Verifies the pending strong claims again. Call it when more proofs have become verifiable. */
-  judgeAgain(): void {
+  verifyPending(): void {
     for (const [author, ids] of [...this.#unverified]) this.#living.read(author, [...ids]);
   }
 

@@ -454,7 +454,7 @@ describe('ClusterRegistry and authors that say very much at once', () => {
       proofs: () => proofs,
       judges(can: boolean): void {
         canJudge = can;
-        turn(() => registry.judgeAgain());
+        turn(() => registry.verifyPending());
       },
       /** Writes so many entries at once, and shows them to the registry in one snapshot. */
       hear(author: TestNode, count: number, value: (n: number) => Value): void {

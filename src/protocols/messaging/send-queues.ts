@@ -14,20 +14,20 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import { againMs } from './kept-agents.ts';
+import { resendMs } from './managed-agents.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 /** Where an agent is registered. */
-export interface Spot {
+export interface AgentAddress {
   readonly node: NodeId;
   /** The `claimedAt` of its record. Undefined if its node may not understand a message that names it. */
   readonly claim: number | undefined;
 }
 
-export interface Search {
+export interface WakeAttempt {
   /** The registration that did not take the last message. */
-  readonly refused: Spot | undefined;
+  readonly refused: AgentAddress | undefined;
   isWanted(): boolean;
   /** What delays the agent. */
   why: string | undefined;
@@ -40,11 +40,11 @@ export interface Waker {
   learn?(agent: AgentId): Promise<void> | undefined;
   /** The default timeout of an agent that is asleep. */
   timeoutOf(agent: AgentId): number | undefined;
-  spotOf(agent: AgentId): Spot | undefined;
+  addressOf(agent: AgentId): AgentAddress | undefined;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
-  find(agent: AgentId, search: Search): Promise<Spot | undefined>;
+  find(agent: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined>;
   /** Returns the `TIMED_OUT` of a search. */
-  late(agent: AgentId, search: Pick<Search, 'why'>, after: string): QuorateError;
+  late(agent: AgentId, search: Pick<WakeAttempt, 'why'>, after: string): QuorateError;
 }
 
 export interface QueuedMessage {
@@ -71,9 +71,9 @@ interface SendQueue {
   readonly waiting: Map<QueuedMessage, () => void>;
   readonly inFlight: Set<QueuedMessage>;
   /** Where the last message went. */
-  spot: Spot | undefined;
+  address: AgentAddress | undefined;
   isFinding: boolean;
-  /** The `seq` of the first message that `spot` has refused. */
+  /** The `seq` of the first message that `address` has refused. */
   refusedSeq: number;
   why: string | undefined;
   /** Called when a message has left the queue. */
@@ -100,9 +100,9 @@ export class SendQueues {
     const { agent } = outgoing;
     outgoing.seq ||= ++this.#lastSeq;
     const queue = this.#queues.get(agent);
-    const spot = queue === undefined ? this.waker?.spotOf(agent) : queue.isFinding ? undefined : queue.spot;
-    if (spot === undefined) this.#wait(queued, undefined);
-    else this.#dispatch(queued, spot);
+    const address = queue === undefined ? this.waker?.addressOf(agent) : queue.isFinding ? undefined : queue.address;
+    if (address === undefined) this.#wait(queued, undefined);
+    else this.#dispatch(queued, address);
   }
 
   /** Resolves when the agent is awake. */
@@ -119,9 +119,9 @@ export class SendQueues {
       try {
         return await open();
       } catch (error) {
-        if (!isQuorateError(error) || !isUndelivered(error) || clock.now() + againMs >= lastAt) throw error;
+        if (!isQuorateError(error) || !isUndelivered(error) || clock.now() + resendMs >= lastAt) throw error;
       }
-      await pause(clock, againMs); // The registry is behind.
+      await pause(clock, resendMs); // The registry is behind.
     }
   }
 
@@ -142,7 +142,7 @@ export class SendQueues {
       queue = {
         waiting: new Map(),
         inFlight: new Set(),
-        spot: undefined,
+        address: undefined,
         isFinding: false,
         refusedSeq: Number.POSITIVE_INFINITY,
         why: undefined,
@@ -159,18 +159,18 @@ export class SendQueues {
     if (isOver && this.#queues.get(agent) === queue) this.#queues.delete(agent);
   }
 
-  #dispatch(queued: QueuedMessage, spot: Spot): void {
+  #dispatch(queued: QueuedMessage, address: AgentAddress): void {
     const { outgoing, kind } = queued;
     const { agent } = outgoing;
     if (kind === 'wait') {
       queued.resolve(undefined as never);
       return;
     }
-    outgoing.claim = spot.claim;
+    outgoing.claim = address.claim;
     // A mailbox of this process takes or refuses a message at once.
-    const queue = spot.node === this.#host.self ? undefined : this.#queueOf(agent);
+    const queue = address.node === this.#host.self ? undefined : this.#queueOf(agent);
     if (queue !== undefined) {
-      queue.spot = spot;
+      queue.address = address;
       queue.inFlight.add(queued);
     }
     const resolve = (value: never): void => {
@@ -180,20 +180,20 @@ export class SendQueues {
     const reject = (error: QuorateError): void => {
       queue?.inFlight.delete(queued);
       if (isQuorateError(error) && isUndelivered(error)) {
-        if (queue?.spot === spot && error.code === 'REJECTED')
+        if (queue?.address === address && error.code === 'REJECTED')
           queue.refusedSeq = Math.min(queue.refusedSeq, outgoing.seq);
-        this.#wait(queued, spot);
+        this.#wait(queued, address);
       } else queued.reject(error);
       if (queue !== undefined) this.#onChange(agent, queue);
     };
     try {
-      this.#host.deliver(spot.node, { outgoing, kind, resolve, reject });
+      this.#host.deliver(address.node, { outgoing, kind, resolve, reject });
     } catch (error) {
       reject(error as QuorateError);
     }
   }
 
-  #wait(queued: QueuedMessage, refused: Spot | undefined): void {
+  #wait(queued: QueuedMessage, refused: AgentAddress | undefined): void {
     const { outgoing, kind } = queued;
     const { agent, signal, scope, beganAt, deadlineAt } = outgoing;
     const { clock, timeoutFor, checkOpen, self } = this.#host;
@@ -237,12 +237,12 @@ export class SendQueues {
     }
   }
 
-  async #find(agent: AgentId, queue: SendQueue, refused: Spot | undefined): Promise<void> {
+  async #find(agent: AgentId, queue: SendQueue, refused: AgentAddress | undefined): Promise<void> {
     queue.isFinding = true;
-    const search: Search = Object.assign(queue, { refused, isWanted: () => queue.waiting.size > 0 });
-    let spot: Spot | undefined;
+    const search: WakeAttempt = Object.assign(queue, { refused, isWanted: () => queue.waiting.size > 0 });
+    let address: AgentAddress | undefined;
     try {
-      while (spot === undefined && search.isWanted()) spot = await (this.waker as Waker).find(agent, search);
+      while (address === undefined && search.isWanted()) address = await (this.waker as Waker).find(agent, search);
     } catch (error) {
       this.#failAll(queue, isQuorateError(error, 'AGENT_FAILED') ? givenUp(agent, error) : (error as QuorateError));
     }
@@ -250,7 +250,7 @@ export class SendQueues {
     if (!isCollected()) await until(queue, isCollected);
     const inOrder = [...queue.waiting.keys()].sort((a, b) => a.outgoing.seq - b.outgoing.seq);
     for (const queued of inOrder) this.#dequeue(queue, queued);
-    Object.assign(queue, { spot, isFinding: false, refusedTurn: Number.POSITIVE_INFINITY, why: undefined });
+    Object.assign(queue, { address, isFinding: false, refusedTurn: Number.POSITIVE_INFINITY, why: undefined });
     for (const queued of inOrder) this.send(queued);
     this.#onChange(agent, queue);
   }

@@ -12,7 +12,7 @@ import type { KindRules } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
-export interface AgentKeeper {
+export interface AgentManager {
   rulesOf(agent: AgentId): KindRules | undefined;
   /** Returns the agents that a kind declares with `count`, `perZone` or `onEveryNode`. */
   replicasOf(kind: string): readonly AgentId[];
@@ -26,12 +26,12 @@ export interface AgentKeeper {
    * Resolves when the agent can be called, or has ended. Rejects with `TIMED_OUT`, `AGENT_FAILED`, or the reason of
    * `signal`.
    */
-  whenBack(agent: AgentId, patience: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
+  whenBack(agent: AgentId, options: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
   /** Starts the agent again if it has finished, and is one that starts with its next message. */
   wake(agent: AgentId): void;
 }
 
-export interface KeptAgentsHost {
+export interface ManagedAgentsHost {
   readonly clock: Clock;
   readonly isRegistered: (agent: AgentId) => boolean;
   /** Returns how long a message without a deadline may wait, in milliseconds. */
@@ -43,21 +43,21 @@ export interface KeptAgentsHost {
 export type ReplicaCriteria = { readonly kind: string; readonly id: readonly AgentId[] };
 
 /** Delay before a message is resent, in milliseconds. */
-export const againMs = 50;
+export const resendMs = 50;
 
-export class KeptAgents {
+export class ManagedAgents {
   /** Undefined while there are no managed agents. */
-  keeper: AgentKeeper | undefined;
-  readonly #host: KeptAgentsHost;
+  manager: AgentManager | undefined;
+  readonly #host: ManagedAgentsHost;
 
-  constructor(host: KeptAgentsHost) {
+  constructor(host: ManagedAgentsHost) {
     this.#host = host;
   }
 
   /** Returns the criteria that an id stands for, if it is that of any replica of a kind. */
   replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
     const kind = typeof target === 'string' ? kindOfReplicas(target) : undefined;
-    const id = kind === undefined ? undefined : this.keeper?.replicasOf(kind);
+    const id = kind === undefined ? undefined : this.manager?.replicasOf(kind);
     if (kind === undefined || !id?.length || this.#host.isRegistered(target as AgentId)) return undefined;
     return { kind, id };
   }
@@ -66,12 +66,12 @@ export class KeptAgents {
   absence(outgoing: Outgoing): Promise<void> | undefined {
     const { agent, signal, scope, deadlineAt } = outgoing;
     const { clock, isRegistered, timeoutFor, checkOpen } = this.#host;
-    const { keeper } = this;
-    if (keeper === undefined || isRegistered(agent) || !keeper.keeps(agent)) return undefined;
+    const { manager } = this;
+    if (manager === undefined || isRegistered(agent) || !manager.keeps(agent)) return undefined;
     const cancelled = new AbortController();
     const timeoutMs = Number.isFinite(deadlineAt) ? deadlineAt - clock.now() : timeoutFor(agent);
     const unlink = linkCancellation(signal, scope, () => cancelled.abort(notDelivered(agent, 'cancelled')));
-    return keeper
+    return manager
       .whenBack(agent, { timeoutMs, signal: cancelled.signal })
       .catch((error: unknown) => {
         if (isQuorateError(error, 'AGENT_FAILED')) throw givenUp(agent, error);
@@ -89,11 +89,11 @@ export class KeptAgents {
     const { clock, isRegistered, checkOpen } = this.#host;
     const { agent, deadlineAt } = outgoing;
     for (let last = error; ; ) {
-      if (!isQuorateError(last) || !isUndelivered(last) || clock.now() + againMs >= deadlineAt) throw last;
-      this.keeper?.wake(agent);
-      if (this.keeper?.keeps(agent) !== true) throw last;
+      if (!isQuorateError(last) || !isUndelivered(last) || clock.now() + resendMs >= deadlineAt) throw last;
+      this.manager?.wake(agent);
+      if (this.manager?.keeps(agent) !== true) throw last;
       // The registry is behind. Otherwise `send` waits for the agent.
-      if (isRegistered(agent)) await pause(clock, againMs);
+      if (isRegistered(agent)) await pause(clock, resendMs);
       checkOpen(outgoing);
       try {
         return await send();
@@ -108,15 +108,15 @@ export class KeptAgents {
    * message was not delivered because the agent's node was just lost or has just released the agent.
    */
   orAgain(outgoing: Outgoing, again: () => void, reject: (error: QuorateError) => void): (error: QuorateError) => void {
-    if (this.keeper === undefined || outgoing.hasSubstitutes) return reject;
+    if (this.manager === undefined || outgoing.hasSubstitutes) return reject;
     const { clock, checkOpen } = this.#host;
     return (error) => {
-      const isLate = clock.now() + againMs >= outgoing.deadlineAt;
-      if (isLate || !isUndelivered(error) || this.keeper?.keeps(outgoing.agent) !== true) {
+      const isLate = clock.now() + resendMs >= outgoing.deadlineAt;
+      if (isLate || !isUndelivered(error) || this.manager?.keeps(outgoing.agent) !== true) {
         reject(error);
         return;
       }
-      clock.after(againMs, () => {
+      clock.after(resendMs, () => {
         try {
           checkOpen(outgoing);
           again();
