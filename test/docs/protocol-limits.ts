@@ -387,8 +387,8 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['items of a part', 'maxBatchItems', 'streamCommands'],
     ['error of a mark', 'maxStreamErrorBytes'],
     ['awaited numbers', 'maxAwaited', 'streamCommands'],
-    ['lease of a session', 'writerLeaseMs'],
-    ['memory of a silent session', 'sessionKeepMs', 'onSessionDue'],
+    ['lease of a producer', 'writerLeaseMs'],
+    ['memory of a silent producer', 'producerKeepMs', 'onSessionDue'],
     ['streams that one `deleteAll` looks at', 'maxDeleted', 'StreamsReducer'],
   ],
   'docs/protocol/barrier.md': [

@@ -29,7 +29,7 @@ const reader = text(1, maxReaderName);
 /** Tells a stream from earlier and later ones of its name. */
 const id = text(1, 32);
 const items = v.pipe(v.array(storedValue), v.minLength(1), v.maxLength(maxBatchItems));
-const terms = {
+const config = {
   keepMs: v.optional(whole(1)),
   keepBytes: v.optional(whole(1)),
   token: v.optional(whole()),
@@ -43,7 +43,7 @@ const after = v.optional(whole());
 const stamp = v.optional(whole());
 
 const parts = {
-  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), ...terms }),
+  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), ...config }),
   write: v.strictObject({ name, writer, items, after }),
   close: v.strictObject({
     name,
@@ -53,7 +53,7 @@ const parts = {
     error: v.optional(v.pipe(storedValue, bytes(maxStreamErrorBytes))),
     after,
   }),
-  append: v.strictObject({ name, items, ...terms }),
+  append: v.strictObject({ name, items, ...config }),
   /** Stores a position. `token` is that of the reader's grant. */
   advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
 };
@@ -90,12 +90,12 @@ export type StreamCommand = v.InferOutput<typeof streamCommands>;
 export type NumberedCommand = Extract<StreamCommand, { number: number }>;
 
 /** Entries count from 1. A position is the number of the last entry that was read. */
-const want = v.strictTuple([name, v.union([whole(), v.picklist(['start', 'oldest', 'now'])])]);
-export type Want = v.InferOutput<typeof want>;
+const readRequest = v.strictTuple([name, v.union([whole(), v.picklist(['start', 'oldest', 'now'])])]);
+export type ReadRequest = v.InferOutput<typeof readRequest>;
 
 export const streamQueries = v.variant('kind', [
   /** Answered with a page for each of the first few. */
-  v.strictObject({ kind: v.literal('streams.read'), wants: v.pipe(v.array(want), v.maxLength(maxStreamParts)) }),
+  v.strictObject({ kind: v.literal('streams.read'), wants: v.pipe(v.array(readRequest), v.maxLength(maxStreamParts)) }),
   v.strictObject({ kind: v.literal('streams.info'), name }),
   v.strictObject({ kind: v.literal('streams.list'), ...range }),
 ]);
@@ -106,7 +106,7 @@ export type StreamQuery = v.InferOutput<typeof streamQueries>;
 /** Why a part was refused. The other parts of its command count all the same. */
 const problem = v.picklist(['stale', 'replaced', 'interrupted', 'deleted', 'is-topic', 'has-writer', 'readers']);
 export type Problem = v.InferOutput<typeof problem>;
-/** `append`, and from format 7 on `write`, are answered with the place of their last item. The others get true. */
+/** `append`, and from format 7 on `write`, are answered with the offset of their last item. The others get true. */
 export const outcomes = v.array(v.union([v.literal(true), problem, v.tuple([id, whole(), stamp])]));
 export type Outcome = true | Problem | Stored;
 export type Stored = [id: string, last: number, stamp?: number | undefined];

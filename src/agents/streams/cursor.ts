@@ -1,5 +1,5 @@
 /**
- * The place of one reader in a stream, and the entries that it has fetched. Pure: `feed.ts` gives it events and pages.
+ * The offset of one reader in a stream, and the entries that it has fetched. Pure: `feed.ts` gives it events and pages.
  *
  * Invariants:
  * - It takes only the entry that follows the last one, by number and by stamp. So lost, late and repeated events do no
@@ -7,9 +7,9 @@
  * - Only a page, which is linearizable, tells which stream has the name, or that something is gone.
  * - Its memory is bounded. It drops the events that do not fit, and asks for a page when the reader has caught up.
  */
-import { type Batch, type Page, stampOf, type Update, type Want } from './commands.ts';
+import { type Batch, type Page, type ReadRequest, stampOf, type Update } from './commands.ts';
 import { gone, removed, rolledBack } from './errors.ts';
-import { offsetOf, type Place } from './offsets.ts';
+import { formatOffset, type Offset } from './offsets.ts';
 import { sizeOf } from './queries.ts';
 
 /** Events are dropped while a cursor holds this much. */
@@ -34,7 +34,7 @@ export class Cursor {
   wasMissing = false;
   /** The highest entry that is known to exist. */
   last = 0;
-  #from: Place | Exclude<Want[1], number>;
+  #from: Offset | Exclude<ReadRequest[1], number>;
   /** The last entry that was fetched. */
   #position = 0;
   #stamp: number | undefined;
@@ -48,7 +48,7 @@ export class Cursor {
   #earlyBytes = 0;
   #isInDoubt = true;
 
-  constructor(name: string, from: Place | Exclude<Want[1], number>) {
+  constructor(name: string, from: Offset | Exclude<ReadRequest[1], number>) {
     this.name = name;
     this.#from = from;
   }
@@ -64,7 +64,7 @@ export class Cursor {
   }
 
   /** Returns what to ask for. If no page comes, call `doubt`. */
-  ask(): Want {
+  ask(): ReadRequest {
     this.#isInDoubt = false;
     this.#asked = { stamp: this.#stamp, last: this.last };
     if (this.found !== undefined) return [this.name, this.#position];
@@ -146,7 +146,7 @@ export class Cursor {
   }
 
   #passedBy({ id, removed: position, removedStamp: stamp }: Page): Error {
-    return removed(this.name, offsetOf({ id, position, stamp }));
+    return removed(this.name, formatOffset({ id, position, stamp }));
   }
 
   #add(after: number, batch: Batch): void {

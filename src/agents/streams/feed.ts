@@ -21,7 +21,7 @@ export const maxSubscribed = 256;
 const firstPollMs = 2_000;
 const longestPollMs = 32_000;
 const maxQueries = 2;
-const maxWantsBytes = 60_000;
+const maxRequestBytes = 60_000;
 const retryMs = 250;
 
 export interface Reader {
@@ -186,7 +186,7 @@ export class Feed {
     let bytes = 0;
     for (const reader of this.#wanting) {
       bytes += Buffer.byteLength(reader.cursor.name) + 16;
-      if (bytes > maxWantsBytes || readers.length === maxStreamParts) break;
+      if (bytes > maxRequestBytes || readers.length === maxStreamParts) break;
       this.#wanting.delete(reader);
       this.#asking.add(reader);
       readers.push(reader);

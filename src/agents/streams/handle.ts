@@ -9,7 +9,7 @@ import { orderingArguments, orderingOptions } from '../../protocols/coordination
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
 import { errorIn, restarted } from './errors.ts';
-import { offsetOf, offsetPattern } from './offsets.ts';
+import { formatOffset, offsetPattern } from './offsets.ts';
 import { type NamedParts, readAs } from './positions.ts';
 import { Reading } from './reading.ts';
 import type {
@@ -52,7 +52,7 @@ const sourceArgument = v.object({
 export interface HandleParts extends Omit<NamedParts, 'info'> {
   readonly writing: Writing;
   /** What every `open` and `append` sends. */
-  readonly terms: Omit<Part<'append'>, 'name' | 'items'>;
+  readonly config: Omit<Part<'append'>, 'name' | 'items'>;
   /** The agent that the handle belongs to. */
   readonly owner?: { readonly signal: AbortSignal; keepAwake(work: Promise<unknown>): void } | undefined;
 }
@@ -68,10 +68,10 @@ export class StreamHandle<T> implements Stream<T> {
 
   async open(options?: OpenStreamOptions): Promise<Writer<T>> {
     const { token, graceMs, signal } = checkCall('open', openArguments, options);
-    const { writing, name, terms, owner } = this.#parts;
+    const { writing, name, config, owner } = this.#parts;
     // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
     const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
-    const opening = writing.open<T>({ name, graceMs, ...terms, ...(token !== undefined && { token }) }, over);
+    const opening = writing.open<T>({ name, graceMs, ...config, ...(token !== undefined && { token }) }, over);
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
     return opening;
   }
@@ -83,9 +83,9 @@ export class StreamHandle<T> implements Stream<T> {
   }
 
   async append(value: T): Promise<string> {
-    const { writing, name, terms, owner } = this.#parts;
+    const { writing, name, config, owner } = this.#parts;
     owner?.signal.throwIfAborted();
-    return writing.append({ name, ...terms }, value);
+    return writing.append({ name, ...config }, value);
   }
 
   read(options?: ReadStreamOptions): AsyncIterable<StreamEntry<T>> {
@@ -106,7 +106,7 @@ export class StreamHandle<T> implements Stream<T> {
     if (found === undefined) return undefined;
     const readers = found.readers.map(({ name, position, stamp, at }) => ({
       name,
-      offset: offsetOf({ id: found.id, position, stamp }),
+      offset: formatOffset({ id: found.id, position, stamp }),
       lag: found.last - position,
       missed: Math.max(0, found.removed - position),
       at,
@@ -169,8 +169,8 @@ export function statusOf(shown: Shown): StreamStatus {
     items,
     bytes,
     restarts,
-    firstOffset: offsetOf({ id, position: shown.removed, stamp: shown.removedStamp }),
-    lastOffset: offsetOf({ id, position: shown.last, stamp: shown.lastStamp }),
+    firstOffset: formatOffset({ id, position: shown.removed, stamp: shown.removedStamp }),
+    lastOffset: formatOffset({ id, position: shown.last, stamp: shown.lastStamp }),
     createdAt,
     changedAt,
     keepMs: limitIn(shown.keepMs),

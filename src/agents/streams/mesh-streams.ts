@@ -45,7 +45,7 @@ export interface StreamOwner extends NonNullable<HandleParts['owner']> {
 }
 
 export class MeshStreams implements Streams {
-  readonly #shared: Omit<HandleParts, 'name' | 'terms'>;
+  readonly #shared: Omit<HandleParts, 'name' | 'config'>;
 
   constructor({ tools, coordination, defer }: StreamsParts) {
     const sender = new Sender(tools, defer);
@@ -89,20 +89,20 @@ export class MeshStreams implements Streams {
 
   #get<T>(name: string, retention: StreamRetention | undefined, owner: StreamOwner | undefined): Stream<T> {
     const { keepMs, keepBytes } = checkCall('get', getArguments, retention, { name });
-    const terms = {
+    const config = {
       ...(keepMs !== undefined && { keepMs: Math.min(keepMs, unlimited) }),
       ...(keepBytes !== undefined && { keepBytes: Math.min(keepBytes, unlimited) }),
       ...(owner?.token !== undefined && { token: owner.token, agentToken: owner.token }),
     };
-    return new StreamHandle({ ...this.#shared, name, terms, owner });
+    return new StreamHandle({ ...this.#shared, name, config, owner });
   }
 
   async *#list(base: string, options: ListStreamsOptions = {}): AsyncGenerator<StreamStatus, void> {
-    const { prefix, after, ...patience } = checkCall('list', listArguments, options);
+    const { prefix, after, ...waiting } = checkCall('list', listArguments, options);
     const { client } = this.#shared.tools;
     const range = { prefix: base + prefix, after: after === undefined ? undefined : base + after };
     const query = { kind: 'streams.list', ...range, depth: base === '' ? 'any' : 'flat' };
-    for await (const { streams } of client.pages(query, streamsPage, ({ next }) => next, patience))
+    for await (const { streams } of client.pages(query, streamsPage, ({ next }) => next, waiting))
       yield* streams.map(statusOf);
   }
 

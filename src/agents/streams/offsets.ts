@@ -1,5 +1,5 @@
 /** An offset is the id of a stream, a position in it, and the stamp of the entry there. */
-export interface Place {
+export interface Offset {
   readonly id: string;
   readonly position: number;
   /**
@@ -11,11 +11,11 @@ export interface Place {
 
 export const offsetPattern = /^[\da-z]{1,12}-[\da-z]{1,12}\.\d{1,15}(\.[\da-z]{1,10})?$/;
 
-export const offsetOf = ({ id, position, stamp }: Place): string =>
+export const formatOffset = ({ id, position, stamp }: Offset): string =>
   stamp === undefined ? `${id}.${position}` : `${id}.${position}.${stamp.toString(36)}`;
 
 /** `offset` must match `offsetPattern`. */
-export function placeOf(offset: string): Place {
+export function parseOffset(offset: string): Offset {
   const [id = '', position, stamp] = offset.split('.');
   return { id, position: Number(position), stamp: stamp === undefined ? undefined : Number.parseInt(stamp, 36) };
 }

@@ -13,7 +13,7 @@ import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import type { Grant } from '../../protocols/coordination/primitives/grants/grants.ts';
 import type { Part } from './commands.ts';
 import { gone, refusal, silent } from './errors.ts';
-import { type Place, placeOf } from './offsets.ts';
+import { type Offset, parseOffset } from './offsets.ts';
 import { Reading, type ReadingParts } from './reading.ts';
 import type { Sender } from './sender.ts';
 import type { ReadStreamOptions, StreamEntry, StreamInfo } from './streams.ts';
@@ -36,21 +36,21 @@ export class Position {
   readonly #parts: NamedParts;
   readonly #alarm: Alarm;
   readonly #reader: Holder;
-  #place: Place;
+  #offset: Offset;
   #storing: Promise<void> | undefined;
   #stored: number | undefined;
 
-  constructor(parts: NamedParts, reader: Holder, place: Place) {
+  constructor(parts: NamedParts, reader: Holder, offset: Offset) {
     this.#parts = parts;
     this.#reader = reader;
-    this.#place = place;
+    this.#offset = offset;
     this.#alarm = new Alarm(parts.tools.clock, () => void this.flush());
     parts.positions.add(this);
   }
 
   /** Rejects if the stream can have no more readers. */
   async store(): Promise<void> {
-    const { id, position, stamp } = this.#place;
+    const { id, position, stamp } = this.#offset;
     const part = { ...this.#reader, id, position, ...(stamp !== undefined && { stamp }) };
     const outcome = await this.#parts.sender.send('advance', part, Buffer.byteLength(part.reader) + part.id.length);
     if (outcome === 'readers') throw refusal(part.name, outcome);
@@ -58,8 +58,8 @@ export class Position {
     this.#stored = part.position;
   }
 
-  move(place: Place): void {
-    this.#place = place;
+  move(offset: Offset): void {
+    this.#offset = offset;
     this.#alarm.setBy(this.#parts.tools.clock.now() + storeMs);
   }
 
@@ -67,9 +67,9 @@ export class Position {
   async flush(): Promise<void> {
     const { tools, positions } = this.#parts;
     while (this.#storing !== undefined) await this.#storing;
-    if (this.#stored === undefined || this.#stored === this.#place.position) return;
+    if (this.#stored === undefined || this.#stored === this.#offset.position) return;
     this.#storing = this.store().catch((error: unknown) => {
-      if (isRetryable(error) && positions.has(this)) this.move(this.#place);
+      if (isRetryable(error) && positions.has(this)) this.move(this.#offset);
       if (!isExpected(error)) tools.onError(error, 'storing the position of a reader');
     });
     await this.#storing;
@@ -110,22 +110,22 @@ export async function* readAs<T>(
       grant = await campaign(parts, reader, options.timeoutMs, over);
       const signal = firstOf(over, grant.signal);
       const info = await parts.info({ signal });
-      if (id !== undefined && id !== (info && placeOf(info.lastOffset).id)) throw gone(parts.name);
+      if (id !== undefined && id !== (info && parseOffset(info.lastOffset).id)) throw gone(parts.name);
       const stored = info?.readers.find(({ name }) => name === reader);
       using reading = new Reading<T>(parts, { ...options, after: after ?? stored?.offset }, signal);
-      const place = await reading.begin();
-      if (id !== undefined && id !== place?.id) throw gone(parts.name);
-      if (place === undefined) return;
-      id = place.id;
-      await using position = new Position(parts, { name: parts.name, reader, token: grant.token }, place);
+      const offset = await reading.begin();
+      if (id !== undefined && id !== offset?.id) throw gone(parts.name);
+      if (offset === undefined) return;
+      id = offset.id;
+      await using position = new Position(parts, { name: parts.name, reader, token: grant.token }, offset);
       await position.store();
       after = undefined;
       for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) {
         grant.assertHeld();
         yield entry;
-        position.move(reading.place);
+        position.move(reading.offset);
       }
-      position.move(reading.place);
+      position.move(reading.offset);
       return;
     } catch (error) {
       const isLost = grant?.held === false;

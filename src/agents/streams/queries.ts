@@ -2,7 +2,7 @@
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
-import type { Batch, Depth, Page, Shown, StreamQuery, Want } from './commands.ts';
+import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
 import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
 
 /** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
@@ -62,7 +62,7 @@ function shown(rows: RowReader, name: string, head: Head): Shown {
   };
 }
 
-function positionOf(head: Head, from: Want[1]): number {
+function positionOf(head: Head, from: ReadRequest[1]): number {
   if (from === 'oldest') return head.removed;
   if (from === 'start') return Math.max(head.removed, head.start);
   const wanted = from === 'now' ? head.last : from;
@@ -70,7 +70,7 @@ function positionOf(head: Head, from: Want[1]): number {
   return wanted === head.last && hasEnded(head) ? wanted - 1 : wanted;
 }
 
-function read(rows: RowReader, wants: readonly Want[]): (Page | undefined)[] {
+function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined)[] {
   const pages: (Page | undefined)[] = [];
   let [bytes, count] = [0, 0];
   const isFull = (): boolean => bytes >= maxPageBytes || count >= maxPageRows;

@@ -7,7 +7,7 @@ import type { Mark } from './commands.ts';
 import { Cursor, type Fetched } from './cursor.ts';
 import { failure, removed, silent } from './errors.ts';
 import type { Feed, Reader } from './feed.ts';
-import { offsetOf, type Place, placeOf } from './offsets.ts';
+import { formatOffset, type Offset, parseOffset } from './offsets.ts';
 import type { ReadStreamOptions, StreamEntry } from './streams.ts';
 
 export interface ReadingParts {
@@ -20,7 +20,7 @@ export class Reading<T> implements Reader {
   readonly cursor: Cursor;
   readonly isLive: boolean;
   /** That of the last entry that `next` returned, or passed over. */
-  place: Place = { id: '', position: 0 };
+  offset: Offset = { id: '', position: 0 };
   readonly #parts: ReadingParts;
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number | undefined;
@@ -35,7 +35,7 @@ export class Reading<T> implements Reader {
     this.#signal = signal;
     this.#timeoutMs = timeoutMs;
     this.#timeout = new Alarm(parts.tools.clock, () => this.fail(silent(parts.name, timeoutMs ?? 0)));
-    this.cursor = new Cursor(parts.name, after === undefined ? from : placeOf(after));
+    this.cursor = new Cursor(parts.name, after === undefined ? from : parseOffset(after));
     this.isLive = live;
     parts.feed.add(this);
     signal.addEventListener('abort', this.wake);
@@ -58,23 +58,23 @@ export class Reading<T> implements Reader {
   }
 
   /** Returns where the loop begins, or undefined if it is not live and the stream does not exist. */
-  async begin(): Promise<Place | undefined> {
+  async begin(): Promise<Offset | undefined> {
     const { cursor } = this;
     const found = await this.#until(() => cursor.found ?? (cursor.wasMissing && !this.isLive ? false : undefined));
     if (found === false) return undefined;
-    this.place = { id: found.id, position: found.after, stamp: found.stamp };
-    return this.place;
+    this.offset = { id: found.id, position: found.after, stamp: found.stamp };
+    return this.offset;
   }
 
   /** Returns undefined at the end. Call `begin` first. */
   async next(): Promise<StreamEntry<T> | undefined> {
     const { cursor } = this;
     const { id, last } = cursor.found as NonNullable<Cursor['found']>;
-    while (this.isLive || this.place.position < last) {
+    while (this.isLive || this.offset.position < last) {
       this.#signal.throwIfAborted();
       const { position, stamp, at, entry } = cursor.take() ?? (await this.#until<Fetched>(() => cursor.take()));
-      this.place = { id, position, stamp };
-      const offset = offsetOf(this.place);
+      this.offset = { id, position, stamp };
+      const offset = formatOffset(this.offset);
       if (entry instanceof Uint8Array) {
         const value = referenceIn(entry) === undefined ? decodeStored<T>(entry) : await this.#load(entry);
         return { type: 'item', offset, at, value };

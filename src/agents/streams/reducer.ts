@@ -32,9 +32,9 @@ import {
   streamCommands,
   streamQueries,
 } from './commands.ts';
+import { endLeases, once, onProducerDue } from './producers.ts';
 import { answerTo, isWithin } from './queries.ts';
 import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
-import { endLeases, once, onSessionDue } from './sessions.ts';
 import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
 
 /** The most streams that one `deleteAll` looks at. */
@@ -89,7 +89,7 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
     const changes = new Changes(context);
     if (typeof key === 'number') sweep(context, key);
     else if (key.startsWith(streamPrefix)) onDue(changes, key.slice(streamPrefix.length), deadline);
-    else onSessionDue(changes, key);
+    else onProducerDue(changes, key);
     changes.announce();
   }
 

@@ -22,7 +22,7 @@ export interface Waiting<Of extends Verb> {
   reject(error: unknown): void;
 }
 
-interface Line {
+interface Queue {
   readonly verb: Verb;
   readonly maxParts: number;
   readonly waiting: Set<Waiting<Verb>>;
@@ -36,7 +36,7 @@ export const bytesAround = (name: string): number => Buffer.byteLength(name) + 1
 export class Sender {
   readonly #tools: CoordinationTools;
   readonly #defer: (run: () => void) => void;
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, Queue>();
   /** The commands on their way. Each has a signal, because Node.js 22 warns of one with many listeners. */
   readonly #awaited = new Map<number, AbortController>();
   #hasStopped = false;
@@ -51,13 +51,13 @@ export class Sender {
   /** A part with a large item gets a command of its own, so that its upload delays no other stream. */
   add<Of extends Verb>(verb: Of, part: Waiting<Of>, isLarge = false): void {
     const key = isLarge ? `large ${verb}` : verb;
-    let line = this.#lines.get(key);
-    if (line === undefined) {
-      line = { verb, maxParts: isLarge ? 1 : maxStreamParts, waiting: new Set(), sent: 0, isDue: false };
-      this.#lines.set(key, line);
+    let queue = this.#queues.get(key);
+    if (queue === undefined) {
+      queue = { verb, maxParts: isLarge ? 1 : maxStreamParts, waiting: new Set(), sent: 0, isDue: false };
+      this.#queues.set(key, queue);
     }
-    line.waiting.add(part);
-    this.#flushSoon(line);
+    queue.waiting.add(part);
+    this.#flushSoon(queue);
   }
 
   send<Of extends Verb>(verb: Of, part: Part<Of>, moreBytes = 0): Promise<Outcome> {
@@ -75,31 +75,31 @@ export class Sender {
     for (const sending of this.#awaited.values()) sending.abort(stopped());
   }
 
-  #flushSoon(line: Line): void {
-    if (line.isDue || line.sent >= maxSent || line.waiting.size === 0) return;
-    line.isDue = true;
+  #flushSoon(queue: Queue): void {
+    if (queue.isDue || queue.sent >= maxSent || queue.waiting.size === 0) return;
+    queue.isDue = true;
     this.#defer(() => {
-      line.isDue = false;
-      while (line.sent < maxSent && line.waiting.size > 0) {
-        const next = nextOf(line);
+      queue.isDue = false;
+      while (queue.sent < maxSent && queue.waiting.size > 0) {
+        const next = nextOf(queue);
         if (next === undefined) return;
-        void this.#sendAll(line, next);
+        void this.#sendAll(queue, next);
       }
     });
   }
 
-  async #sendAll(line: Line, all: readonly Waiting<Verb>[]): Promise<void> {
-    for (const one of all) line.waiting.delete(one);
-    line.sent += 1;
+  async #sendAll(queue: Queue, all: readonly Waiting<Verb>[]): Promise<void> {
+    for (const one of all) queue.waiting.delete(one);
+    queue.sent += 1;
     try {
       const parts = all.map((one) => one.take());
-      const answers = await this.#order(line.verb, parts);
+      const answers = await this.#order(queue.verb, parts);
       for (const [index, one] of all.entries()) one.resolve(answers[index] as Outcome);
     } catch (error) {
       for (const one of all) one.reject(error);
     }
-    line.sent -= 1;
-    this.#flushSoon(line);
+    queue.sent -= 1;
+    this.#flushSoon(queue);
   }
 
   #command(verb: Verb, parts: readonly Part<Verb>[]): Sent & { readonly number: number } {
@@ -126,7 +126,7 @@ export class Sender {
 }
 
 /** Returns the parts of the next command. While another is on its way, only a full one is worth sending. */
-function nextOf({ waiting, sent, maxParts }: Line): Waiting<Verb>[] | undefined {
+function nextOf({ waiting, sent, maxParts }: Queue): Waiting<Verb>[] | undefined {
   const parts: Waiting<Verb>[] = [];
   let bytes = 0;
   for (const part of waiting) {

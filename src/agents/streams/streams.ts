@@ -18,19 +18,19 @@ export interface StreamRetention {
   readonly keepBytes?: number | undefined;
 }
 
-interface StreamPlace {
+interface StreamPosition {
   /** Pass it as `after` to continue behind this entry. Opaque text that needs no escaping in a URL or a header. */
   readonly offset: string;
   /** When it was stored, in milliseconds since 1970. */
   readonly at: number;
 }
 
-export interface StreamItem<T = unknown> extends StreamPlace {
+export interface StreamItem<T = unknown> extends StreamPosition {
   readonly type: 'item';
   readonly value: T;
 }
 
-export interface StreamNotice extends StreamPlace {
+export interface StreamNotice extends StreamPosition {
   /**
    * - `restart`: a writer began again. Discard the items before this.
    * - `interrupted`: the writer is gone, and did not end the stream. A `restart` follows, or else the stream fails.

@@ -1,4 +1,5 @@
 /** The writer of one attempt. Whatever becomes of it, the validators learn that it has gone. */
+import { whenSettled } from '../../base/catching.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
@@ -50,10 +51,10 @@ export class Writer<T> implements StreamWriter<T> {
     return this.#failed.signal;
   }
 
-  async open(terms: Omit<Part<'open'>, 'name' | 'writer'>): Promise<void> {
+  async open(config: Omit<Part<'open'>, 'name' | 'writer'>): Promise<void> {
     const { sender, part, signal } = this.#parts;
     try {
-      const outcome = await sender.send('open', { ...part, ...terms });
+      const outcome = await sender.send('open', { ...part, ...config });
       if (typeof outcome === 'string') throw refusal(part.name, outcome);
     } catch (error) {
       if (isQuorateError(error, 'UNKNOWN_OUTCOME')) this.abort(error);
@@ -97,7 +98,7 @@ export class Writer<T> implements StreamWriter<T> {
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#closing === undefined) ignorePromise(this.#close({ how: 'interrupted' }));
     // An error here would hide the one that ended the block. The stream shows that it is incomplete.
-    await Promise.allSettled([this.#closing?.done]);
+    if (this.#closing !== undefined) await whenSettled(this.#closing.done);
   }
 
   /** Writes all of `source`, and ends the stream. An error after which the work `isRetried` only interrupts it. */

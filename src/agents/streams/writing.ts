@@ -5,7 +5,7 @@ import { type KeptLease, longLease } from '../../protocols/coordination/client/s
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Part, Stored } from './commands.ts';
 import { ItemQueue } from './item-queue.ts';
-import { offsetOf } from './offsets.ts';
+import { formatOffset } from './offsets.ts';
 import type { Sender } from './sender.ts';
 import { Writer } from './writer.ts';
 
@@ -14,7 +14,7 @@ export class Writing {
   readonly #sender: Sender;
   readonly #backlog = { bytes: 0 };
   readonly #writers = new Set<Pick<Writer<unknown>, 'abort' | 'left'>>();
-  /** The topics that have items waiting. Handles with the same name and terms share a queue. */
+  /** The topics that have items waiting. Handles with the same name and config share a queue. */
   readonly #topics = new Map<string, ItemQueue<'append'>>();
   #lastWriter = 0;
   #lease: KeptLease | undefined;
@@ -25,7 +25,10 @@ export class Writing {
     this.#sender = sender;
   }
 
-  async open<T>({ name, ...terms }: Omit<Part<'open'>, 'writer'>, signal: AbortSignal | undefined): Promise<Writer<T>> {
+  async open<T>(
+    { name, ...config }: Omit<Part<'open'>, 'writer'>,
+    signal: AbortSignal | undefined,
+  ): Promise<Writer<T>> {
     if (this.#hasStopped) throw stopped();
     signal?.throwIfAborted();
     const part = { name, writer: ++this.#lastWriter };
@@ -37,7 +40,7 @@ export class Writing {
       this.#lease?.end();
       this.#lease = undefined;
     });
-    await writer.open(terms);
+    await writer.open(config);
     return writer;
   }
 
@@ -52,7 +55,7 @@ export class Writing {
     this.#topics.set(key, queue);
     const count = items.length;
     const [id, last, stamp] = (await promise) as Stored;
-    return offsetOf({ id, position: last - items.length + count, stamp });
+    return formatOffset({ id, position: last - items.length + count, stamp });
   }
 
   /** Takes no more, and interrupts the open streams. The promises settle when what was taken is stored. */

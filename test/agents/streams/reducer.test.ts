@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { allStreamsTopic, type Page, topicOf, writerLeaseMs } from '../../../src/agents/streams/commands.ts';
+import { producerKeepMs } from '../../../src/agents/streams/producers.ts';
 import { leastKeepMs, streamKeepMs, topicKeepMs } from '../../../src/agents/streams/retention.ts';
-import { sessionKeepMs } from '../../../src/agents/streams/sessions.ts';
 import { runs } from '../../simulation/seeds.ts';
 import { items, Rig, shown } from './rig.ts';
 
@@ -197,7 +197,7 @@ test('streams hold what a plain model holds, events tell all of it, and deleting
       }
     }
     rig.send({ kind: 'streams.deleteAll', prefix: '', depth: 'any' });
-    rig.pass(writerLeaseMs + sessionKeepMs);
+    rig.pass(writerLeaseMs + producerKeepMs);
     expect([rig.machine.storedBytes, rig.machine.nextDeadline()]).toEqual([0, undefined]);
   });
   fc.assert(property, { numRuns: runs(300) });

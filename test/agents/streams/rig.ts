@@ -1,6 +1,6 @@
 /** The streams reducer in a machine. The test is the clock and the clients. */
 import { ArchiveReducer } from '../../../src/agents/states/reducer.ts';
-import type { Batch, Page, Shown, Update, Want } from '../../../src/agents/streams/commands.ts';
+import type { Batch, Page, ReadRequest, Shown, Update } from '../../../src/agents/streams/commands.ts';
 import { StreamsReducer } from '../../../src/agents/streams/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
@@ -57,7 +57,7 @@ export class Rig {
     return this.ask({ kind: 'streams.info', name });
   }
 
-  page(want: Want): Page | undefined {
+  page(want: ReadRequest): Page | undefined {
     return this.ask<Page[]>({ kind: 'streams.read', wants: [want] })[0];
   }
 

@@ -1,5 +1,7 @@
 /** Adapts exclusive names to the registry, which stores a proof with each record. */
+
 import * as v from 'valibot';
+import { ignoring } from '../../../../base/catching.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
@@ -9,6 +11,7 @@ import type { Group } from '../../../pbft/group.ts';
 import type { ExclusiveName, ExclusiveNames } from '../../../registry/exclusive-names.ts';
 import { decodeCertificate, encodeCertificate } from '../../certificates/certificate-codec.ts';
 import { verifyCertificate } from '../../certificates/verify.ts';
+import { isExpected } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { NameClaims } from './name-claims.ts';
 
@@ -46,11 +49,8 @@ export class RegistryNames implements ExclusiveNames {
   }
 
   async release(id: AgentId): Promise<void> {
-    try {
-      await this.#names.release(id);
-    } catch {
-      // The name already counts as lost here. A later renewal, or the end of the lease, releases it.
-    }
+    // The name already counts as lost here. A later renewal, or the end of the lease, releases it.
+    await this.#names.release(id).catch(ignoring(isExpected));
   }
 
   verify(id: AgentId, node: NodeId, token: number, proof: Uint8Array): boolean | undefined {
@@ -69,8 +69,9 @@ export class RegistryNames implements ExclusiveNames {
       if (epoch === undefined) return undefined;
       verifyCertificate(certificate, { id: known.id, epoch });
       return true;
-    } catch {
-      return false; // Whatever is wrong with it, it proves nothing.
+    } catch (error) {
+      if (!isQuorateError(error, 'CERTIFICATE_INVALID')) throw error;
+      return false;
     }
   }
 }
