@@ -35,6 +35,7 @@ import {
   GrantStore,
   keyOf,
   newResource,
+  payerOf,
   type Resource,
 } from '../../protocols/coordination/primitives/grants/store.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
@@ -121,7 +122,7 @@ export class MemoryGrantReducer implements Reducer<GrantCommand, GrantQuery> {
         endingOf: this.#endings.get,
         addEnding: ({ node, id }, how) => this.#endings.add(keyOf({ node, id }), node, how, context.time),
         setDeadline: (grant, at) => context.schedule(keyOf(grant), at),
-        checkCount: (name, { grants }) => {
+        checkCount: (name, grants) => {
           if (grants >= maxGrantsPerNode) return tooMany('grants-per-node', maxGrantsPerNode, { name });
           const inAll = store.nodes().reduce((sum, node) => sum + store.usage(node).grants, 0);
           return inAll >= maxGrants ? tooMany('grants', maxGrants, { name }) : undefined;
@@ -150,7 +151,7 @@ export const convertGrants: Converter = (snapshot, _deadlines, context) => {
 /** Writes the grants of a snapshot, and returns them. */
 function load({ token, resources, epochs }: Snapshot, store: GrantStore): Grant[] {
   const epochOf = new Map(epochs);
-  if (token > 0) store.setLastToken(token, '' as NodeId);
+  if (token > 0) store.addToTotals(token, 0, payerOf('' as NodeId));
   return resources.flatMap(([name, sort, permits, grants]) => {
     const resource = newResource({ name, sort, permits });
     return grants.map((stored, index) => {

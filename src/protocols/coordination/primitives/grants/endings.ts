@@ -34,11 +34,13 @@ export function endingOf(rows: RowReader, node: NodeId, id: string, time = 0): E
 export function addEnding(context: RowContext, node: NodeId, id: string, how: Ending, time: number): void {
   const before = context.rows.get(endings, [node]);
   const kept = before?.subarray(-recordBytes * (maxEndingsPerNode - 1)) ?? [];
-  const row = new Uint8Array(kept.length + recordBytes);
+  // From Node's pool: allocating so many bytes takes longer than writing a row.
+  const { buffer, byteOffset, length } = Buffer.allocUnsafe(kept.length + recordBytes);
+  const row = new Uint8Array(buffer, byteOffset, length);
   row.set(kept);
   row[kept.length] = endingSchema.options.indexOf(how);
   row.set(Buffer.from(id, 'hex'), kept.length + 1);
-  new DataView(row.buffer).setFloat64(kept.length + 17, time + rememberMs);
+  new DataView(buffer, byteOffset).setFloat64(kept.length + 17, time + rememberMs);
   context.rows.put(endings, [node], row, payerOf(node));
   if (before === undefined) expireAt(context, node, time + rememberMs);
 }

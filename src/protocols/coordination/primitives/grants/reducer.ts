@@ -99,7 +99,7 @@ function rulesFor(context: RowContext & Partial<RowCommandContext>, store = new 
     defer: (work, node) =>
       context.schedule({ at: Math.floor(time), key: JSON.stringify(work), kind: 'timer' }, payerOf(node)),
     commit: () => context.commit?.(),
-    admit: (_name, { grants }) => {
+    admit: (_name, grants) => {
       if (grants < exemptGrantsPerNode && store.totals().bytes < exemptBytes) context.waiveQuota?.();
       return undefined;
     },

@@ -60,9 +60,9 @@ export interface GrantHost {
   /** Keeps the changes so far, even if the command is refused. */
   commit(): void;
   /** May refuse a new grant before it is compared with others. */
-  checkCount?(name: string, usage: NodeUsage): Answer | undefined;
+  checkCount?(name: string, grantsOfNode: number): Answer | undefined;
   /** May refuse a new grant just before it is stored. */
-  admit(name: string, usage: NodeUsage): Answer | undefined;
+  admit(name: string, grantsOfNode: number): Answer | undefined;
 }
 
 type RuleContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked'>;
@@ -151,21 +151,20 @@ export class GrantRules {
   #onAcquire(command: AcquireCommand, node: NodeId): Answer {
     const reason = invalidIn(command);
     if (reason !== undefined) return refused('INVALID_ARGUMENT', { reason });
-    let usage = this.#store.usage(node);
+    const usage = this.#store.usage(node);
     const epoch = command.epoch ?? usage.epoch;
     if (epoch < usage.epoch) return refused('IDENTITY_IN_USE', { name: command.name });
     if (epoch > usage.epoch && usage.grants > 0) {
       this.resume(['restarted', node, epoch - 1, '']);
       this.#host.commit();
-      usage = this.#store.usage(node);
     }
     const known = this.#store.grant(node, command.id);
     if (known !== undefined) return this.#onRepeat(known, command);
     const how = this.#host.endingOf(node, command.id);
-    return how === undefined ? this.#enqueue(command, node, epoch, usage) : done({ state: 'ended', how });
+    return how === undefined ? this.#enqueue(command, node, epoch) : done({ state: 'ended', how });
   }
 
-  #enqueue(command: AcquireCommand, node: NodeId, epoch: number, usage: NodeUsage): Answer {
+  #enqueue(command: AcquireCommand, node: NodeId, epoch: number): Answer {
     const { name, id, sort, permits, count, leaseMs, waitMs, value } = command;
     const resource = this.#store.resource(name) ?? newResource(command);
     if (resource.sort !== sort || resource.permits !== permits) {
@@ -175,25 +174,27 @@ export class GrantRules {
     const pathSet = sort === 'claim' && value !== undefined ? pathSetOf(value, id, maxPatterns) : undefined;
     const position = resource.lastPosition + 1;
     const grant: Grant = { node, id, epoch, name, count, leaseMs, value, pathSet, position, token: 0, until: 0 };
-    const overLimit = this.#host.checkCount?.(name, usage) ?? checkPatterns(grant, usage, resource);
+    const usage = this.#store.usage(node);
+    const overLimit = this.#host.checkCount?.(name, usage.grants) ?? checkPatterns(grant, usage, resource);
     if (overLimit !== undefined) return overLimit;
     const blocker = this.#queries.blockerOf(grant, resource);
     if (blocker?.node === node && blocker.epoch < epoch && this.#changed < 2 * this.#host.batchSize) {
       // The node had more grants before its restart than one call ends. It must not wait for those.
       this.end(blocker, 'withdrawn');
       this.#host.commit();
-      return this.#enqueue(command, node, epoch, this.#store.usage(node));
+      return this.#enqueue(command, node, epoch);
     }
     if (blocker !== undefined && waitMs === 0) return refused('TIMED_OUT', { name, holder: holderOf(blocker) });
-    const refusal = this.#host.admit(name, usage);
+    const refusal = this.#host.admit(name, usage.grants);
     if (refusal !== undefined) return refusal;
 
     if (blocker === undefined) grant.token = this.#context.nextToken();
     this.#setUntil(grant, this.#context.time + (blocker === undefined ? leaseMs : waitMs));
     this.#store.add(grant, resource);
+    if (blocker !== undefined) return done(this.#queries.status(node, id));
     // The caller learns of an immediate grant from the answer. Only elections have other listeners.
-    if (blocker === undefined && sort === 'election') this.#emitGranted(grant);
-    return done(this.#queries.status(node, id));
+    if (sort === 'election') this.#emitGranted(grant);
+    return done({ state: 'granted', token: grant.token });
   }
 
   #onRepeat(grant: Grant, { name, count, waitMs }: AcquireCommand): Answer {

@@ -39,12 +39,20 @@ export interface Resource extends Pick<AcquireCommand, 'name' | 'sort' | 'permit
 
 /** The sums over the grants of one node. */
 export interface NodeUsage {
+  readonly node: NodeId;
   /** The latest of their epochs. */
   epoch: number;
   grants: number;
   claims: number;
   waitingClaims: number;
   patternSize: number;
+}
+
+interface Totals {
+  /** The highest token that was ever granted. */
+  lastToken: number;
+  /** An estimate of the size of all grants. */
+  bytes: number;
 }
 
 type GrantKey = readonly [node: NodeId, id: string];
@@ -92,6 +100,8 @@ export class GrantReader {
   /** The results of `claimsNear`. */
   protected near: Map<string, readonly Grant[]> | undefined;
   readonly #rows: RowReader;
+  #usage: NodeUsage | undefined;
+  #totals: Totals | undefined;
 
   constructor(rows: RowReader) {
     this.#rows = rows;
@@ -127,15 +137,19 @@ export class GrantReader {
     return until === onSession ? (sessionEndOf(this.#rows, ['grant', node, id]) as number) : until;
   }
 
+  /** The result is valid until the store changes. */
   usage(node: NodeId): NodeUsage {
+    if (this.#usage?.node === node) return this.#usage;
     const [epoch, grants, claims, waitingClaims, patternSize] = this.#rows.get(nodes, [node]) ?? [0, 0, 0, 0, 0];
-    return { epoch, grants, claims, waitingClaims, patternSize };
+    this.#usage = { node, epoch, grants, claims, waitingClaims, patternSize };
+    return this.#usage;
   }
 
-  /** `lastToken` is the highest that was ever granted. `bytes` estimates the size of all grants. */
-  totals(): { lastToken: number; bytes: number } {
+  totals(): Totals {
+    if (this.#totals !== undefined) return this.#totals;
     const [lastToken, bytes] = this.#rows.get(totals, []) ?? [0, 0];
-    return { lastToken, bytes };
+    this.#totals = { lastToken, bytes };
+    return this.#totals;
   }
 
   /** Yields the nodes that have grants, in order. */
@@ -234,9 +248,11 @@ export class GrantStore extends GrantReader {
     this.#rows.put(grants, [node, id], [epoch, name, count, leaseMs, position, token, until, stored], payerOf(node));
   }
 
-  /** Only for a state that is loaded from elsewhere. */
-  setLastToken(token: number, node: NodeId): void {
-    this.#rows.put(totals, [], [token, this.totals().bytes], payerOf(node));
+  addToTotals(token: number, bytes: number, payer: Payer): void {
+    const sums = this.totals();
+    sums.lastToken = Math.max(sums.lastToken, token);
+    sums.bytes += bytes;
+    this.#rows.put(totals, [], [sums.lastToken, sums.bytes], payer);
   }
 
   #count(grant: Grant, resource: Resource, sign: 1 | -1): void {
@@ -256,10 +272,10 @@ export class GrantStore extends GrantReader {
     const { name, sort, permits, used, waiting, lastPosition, patternSize } = resource;
     if (used + waiting === 0) rows.delete(resources, [name]);
     else rows.put(resources, [name], [sort, permits, used, waiting, lastPosition, patternSize], payer);
-    const epoch = Math.max(usage.epoch, grant.epoch);
+    usage.epoch = usage.grants === 0 ? 0 : Math.max(usage.epoch, grant.epoch);
+    const { epoch, claims, waitingClaims } = usage;
     if (usage.grants === 0) rows.delete(nodes, [node]);
-    else rows.put(nodes, [node], [epoch, usage.grants, usage.claims, usage.waitingClaims, usage.patternSize], payer);
-    const { lastToken, bytes } = this.totals();
-    rows.put(totals, [], [Math.max(lastToken, token), bytes + sign * (grantBytes + (grant.value?.length ?? 0))], payer);
+    else rows.put(nodes, [node], [epoch, usage.grants, claims, waitingClaims, usage.patternSize], payer);
+    this.addToTotals(token, sign * (grantBytes + (grant.value?.length ?? 0)), payer);
   }
 }
