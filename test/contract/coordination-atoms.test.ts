@@ -1,9 +1,9 @@
 import { describe, test } from 'vitest';
 import { atomsConformance } from '../../src/conformance/coordination-atoms.ts';
 import { namesConformance } from '../../src/conformance/coordination-names.ts';
-import { atomsOver } from '../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { atomsOver } from '../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { NameClaims } from '../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../src/protocols/coordination/primitives/names/reducer.ts';
 import { localNode, SharedOrder } from '../protocols/coordination/local-tools.ts';

@@ -1,8 +1,8 @@
 /** Agreed values of several nodes: entries in virtual time, agreements over one order. */
 import { expect, it } from 'vitest';
 import { HybridClock } from '../../../src/base/runtime/hlc.ts';
-import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { MapAgreements } from '../../../src/protocols/variables/agreed/map-agreements.ts';
 import { Fleet, type FleetNode } from '../../simulation/variables/fleet.ts';
 import { SharedOrder, settle } from '../coordination/local-tools.ts';

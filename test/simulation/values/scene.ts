@@ -16,8 +16,8 @@ import { isRetryable } from '../../../src/protocols/coordination/client/client.t
 import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
 import { coordinationParameters } from '../../../src/protocols/coordination/machine/limits.ts';
 import { reservationMs } from '../../../src/protocols/coordination/machine/values-reducer.ts';
-import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { shapeOf } from '../../../src/protocols/coordination/values/chunk-tree.ts';
 import { assemble } from '../../../src/protocols/coordination/values/tree-walk.ts';
 import { quorum } from '../../../src/protocols/pbft/quorum.ts';

@@ -1,8 +1,8 @@
 /** Agreements put in order by four validators over the simulated network, with a node that is a client only. */
 import { expect, test } from 'vitest';
 import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
-import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import type { Agreed, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
 import { type GroupNode, GroupWorld } from '../../coordination/group/group-world.ts';

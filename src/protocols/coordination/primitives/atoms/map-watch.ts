@@ -93,19 +93,19 @@ interface MapState {
 /** Reads the map, and buffers its changes from then on, whether or not the reader consumes them. */
 class MapSource {
   readonly #target: WatchTarget;
-  readonly #over = new AbortController();
+  readonly #stopped = new AbortController();
   readonly #following: Following;
   #reading: Promise<MapState> | undefined;
   #isRead = false;
   #waiting: Change[] = [];
   #waitingBytes = 0;
-  #news = Promise.withResolvers<void>();
+  #changed = Promise.withResolvers<void>();
   /** The change up to which the chain was followed. */
   #last = 0;
   #isBroken = false;
   #failure: { readonly error: unknown } | undefined;
   /** The latest version at the last check. If it has not arrived by the next, it was lost. Infinite after a gap. */
-  #doubt = 0;
+  #expected = 0;
 
   constructor(target: WatchTarget) {
     this.#target = target;
@@ -115,7 +115,7 @@ class MapSource {
       read: (over) => this.#check(over),
       onEvent: (payload) => this.#onEvent(payload),
       onGap: () => {
-        this.#doubt = Number.POSITIVE_INFINITY;
+        this.#expected = Number.POSITIVE_INFINITY;
         this.#following.read();
       },
       onError: (error) => {
@@ -124,14 +124,14 @@ class MapSource {
       },
     });
     if (signal?.aborted) this.stop();
-    signal?.addEventListener('abort', () => this.stop(), { once: true, signal: this.#over.signal });
+    signal?.addEventListener('abort', () => this.stop(), { once: true, signal: this.#stopped.signal });
     this.#reading = this.#readMap();
     ignorePromise(this.#reading);
   }
 
   stop(): void {
     this.#following.stop();
-    this.#over.abort();
+    this.#stopped.abort();
   }
 
   concerns(key: string): boolean {
@@ -148,9 +148,9 @@ class MapSource {
   /** Loads a large value, and outlasts a lost quorum as the watch does. Returns undefined if it was released. */
   async load(stored: Uint8Array): Promise<Uint8Array | undefined> {
     const { client } = this.#target;
-    const patience = { signal: this.#over.signal, retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
+    const retrying = { signal: this.#stopped.signal, retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
     try {
-      return await client.retry((options) => client.load(stored, options), patience);
+      return await client.retry((options) => client.load(stored, options), retrying);
     } catch (error) {
       if (isReleased(error)) return undefined;
       throw error;
@@ -160,11 +160,11 @@ class MapSource {
   /** Returns the next change of any key, or undefined if the chain is broken. */
   async next(): Promise<Change | undefined> {
     for (;;) {
-      this.#over.signal.throwIfAborted();
+      this.#stopped.signal.throwIfAborted();
       if (this.#failure !== undefined) throw this.#failure.error;
       if (this.#isBroken) return undefined;
       const change = this.#waiting.shift();
-      if (change === undefined) await untilAborted(this.#news.promise, this.#over.signal);
+      if (change === undefined) await untilAborted(this.#changed.promise, this.#stopped.signal);
       else {
         this.#waitingBytes -= change.value?.length ?? 0;
         if (change.version <= this.#last) continue;
@@ -180,13 +180,13 @@ class MapSource {
     this.#waiting.push(change);
     this.#waitingBytes += change.value?.length ?? 0;
     if (this.#waiting.length > maxWaiting || this.#waitingBytes > maxWaitingBytes) {
-      this.#letGo();
+      this.#clearBuffer();
       this.#isBroken = true;
     }
     this.#wakeReaders();
   }
 
-  #letGo(): void {
+  #clearBuffer(): void {
     this.#waiting = [];
     this.#waitingBytes = 0;
   }
@@ -197,31 +197,31 @@ class MapSource {
   }
 
   #wakeReaders(): void {
-    this.#news.resolve();
-    this.#news = Promise.withResolvers();
+    this.#changed.resolve();
+    this.#changed = Promise.withResolvers();
   }
 
   /** Checks whether the latest change was lost. No event would reveal that until the next change. */
   async #check(signal: AbortSignal): Promise<void> {
     if (!this.#isRead) return;
     const { client, map } = this.#target;
-    const [doubt, known] = [this.#doubt, this.#last];
+    const [expected, known] = [this.#expected, this.#last];
     const latest = parseReply(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
     // If a gap arrived meanwhile, keep its mark for the next check.
-    if (this.#doubt === doubt) this.#doubt = latest;
+    if (this.#expected === expected) this.#expected = latest;
     const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);
     // A version below a known one shows that the mesh was restored from a backup.
-    if (this.#isRead && (heard < Math.min(doubt, latest) || latest < known)) this.#break();
+    if (this.#isRead && (heard < Math.min(expected, latest) || latest < known)) this.#break();
   }
 
   async #readMap(): Promise<MapState> {
     this.#isRead = false;
     this.#isBroken = false;
-    this.#doubt = 0;
-    this.#letGo();
+    this.#expected = 0;
+    this.#clearBuffer();
     const state = await this.#target.client.until<MapState>({
       topic: topicOf(this.#target.map),
-      signal: this.#over.signal,
+      signal: this.#stopped.signal,
       fromEvent: () => undefined,
       read: (signal) => this.#pages(signal),
     });

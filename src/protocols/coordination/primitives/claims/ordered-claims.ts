@@ -9,7 +9,7 @@ import { claimsPage } from '../grants/commands.ts';
 import { grantError } from '../grants/grant-errors.ts';
 import type { HeldGrant } from '../grants/held-grant.ts';
 import { leaseOption, type OrderedGrants } from '../grants/ordered-grants.ts';
-import { type ClaimTerms, claimsName, maxClaimBytes, termsIn } from '../grants/path-set.ts';
+import { type ClaimSpec, claimsName, decodeClaim, maxClaimBytes } from '../grants/path-set.ts';
 import type { ClaimOptions, ClaimStatus, Claims } from './claims.ts';
 
 type Waiting = Pick<ClaimOptions, 'leaseMs' | 'timeoutMs' | 'wait' | 'signal'>;
@@ -23,13 +23,13 @@ function titleOf(paths: readonly string[]): string {
 export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Claims {
   const { client, nameOf } = tools;
 
-  const acquire = async (terms: ClaimTerms, options: Waiting): Promise<HeldGrant> => {
+  const acquire = async (spec: ClaimSpec, options: Waiting): Promise<HeldGrant> => {
     const { wait = true } = options;
     const timeoutMs = client.timeoutOf(options.timeoutMs);
-    const value = encodedWithin(maxClaimBytes, 'The paths and options of a claim', terms);
-    const title = titleOf(terms.paths);
-    const wanted = { name: claimsName, title, sort: 'claim', permits: 1, count: 1 } as const;
-    return grants.acquire(options, { ...wanted, value, timeoutMs, wait });
+    const value = encodedWithin(maxClaimBytes, 'The paths and options of a claim', spec);
+    const title = titleOf(spec.paths);
+    const request = { name: claimsName, title, sort: 'claim', permits: 1, count: 1 } as const;
+    return grants.acquire(options, { ...request, value, timeoutMs, wait });
   };
 
   return {
@@ -74,7 +74,7 @@ export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Cla
 }
 
 function statusOf({ node, token, until, value }: v.InferOutput<typeof claimsPage>['claims'][number]): ClaimStatus {
-  const { paths = [], purpose = '', agent, owner } = termsIn(value) ?? {};
+  const { paths = [], purpose = '', agent, owner } = decodeClaim(value) ?? {};
   return { paths, purpose, agent, owner, node, token: token === 0 ? undefined : token, until };
 }
 

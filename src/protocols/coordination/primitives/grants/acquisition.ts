@@ -1,8 +1,8 @@
 /**
  * Acquires a grant: runs from the first command until the grant is held or the caller gives up.
  *
- * Each id is one place in the queue. While a request's outcome is unknown, it is retried with the same id. If that
- * place has expired, a new id starts at the end of the queue. A caller that leaves without the grant withdraws its id,
+ * Each id is one entry in the queue. While a request's outcome is unknown, it is retried with the same id. If that
+ * entry has expired, a new id starts at the end of the queue. A caller that leaves without the grant withdraws its id,
  * even if the request may never have arrived.
  */
 import * as v from 'valibot';
@@ -25,7 +25,8 @@ import {
 } from './commands.ts';
 import { grantError, timedOut } from './grant-errors.ts';
 
-export interface Wanted extends Pick<AcquireCommand, 'name' | 'sort' | 'permits' | 'count' | 'leaseMs' | 'value'> {
+export interface GrantRequest
+  extends Pick<AcquireCommand, 'name' | 'sort' | 'permits' | 'count' | 'leaseMs' | 'value'> {
   /** The name to use in errors. Default: `name`. */
   readonly title?: string;
   /** If false, fails unless the grant is free now. */
@@ -46,19 +47,19 @@ const waiterMs = 30_000;
 
 export class Acquisition {
   readonly #tools: CoordinationTools;
-  readonly #wanted: Wanted;
+  readonly #request: GrantRequest;
   readonly #deadline: number;
   #holder: KnownHolder | undefined;
-  #place: Place | undefined;
+  #entry: QueueEntry | undefined;
 
-  constructor(tools: CoordinationTools, wanted: Wanted) {
+  constructor(tools: CoordinationTools, request: GrantRequest) {
     this.#tools = tools;
-    this.#wanted = wanted;
-    this.#deadline = tools.clock.now() + (wanted.timeoutMs ?? Number.POSITIVE_INFINITY);
+    this.#request = request;
+    this.#deadline = tools.clock.now() + (request.timeoutMs ?? Number.POSITIVE_INFINITY);
   }
 
   run(): Promise<Acquired> {
-    const { sort } = this.#wanted;
+    const { sort } = this.#request;
     const work = (): Work => ({ name: `wait for ${sort}`, kind: 'client', details: { 'quorate.name': this.#title } });
     // A candidate may wait for days, which is too long for a span.
     const telemetry = sort === 'election' ? undefined : this.#tools.telemetry;
@@ -68,49 +69,49 @@ export class Acquisition {
   async #run(): Promise<Acquired> {
     for (;;) {
       const id = newId(this.#tools);
-      const place = new Place(this.#tools, id);
-      this.#place = place;
+      const entry = new QueueEntry(this.#tools, id);
+      this.#entry = entry;
       try {
-        const acquired = await this.#attempt(place);
+        const acquired = await this.#attempt(entry);
         if (acquired !== undefined && !isOver(acquired.lease, this.#tools.clock)) return acquired;
-        // The lease expired before the answer came, or the place was lost while waiting. Queue again.
-        void place.leave();
+        // The lease expired before the answer came, or the entry was lost while waiting. Queue again.
+        void entry.withdraw();
       } catch (error) {
-        void place.leave();
+        void entry.withdraw();
         throw error;
       }
     }
   }
 
   /** Withdraws from the queue; call it after `signal` has aborted. Resolves when that has succeeded or failed. */
-  async leave(): Promise<void> {
-    await this.#place?.leave();
+  async withdraw(): Promise<void> {
+    await this.#entry?.withdraw();
   }
 
-  /** Waits for the grant under one id. Returns undefined if that place in the queue has ended. */
-  async #attempt(place: Place): Promise<Acquired | undefined> {
+  /** Waits for the grant under one id. Returns undefined if that entry has ended. */
+  async #attempt(entry: QueueEntry): Promise<Acquired | undefined> {
     const { clock } = this.#tools;
-    const lease = leaseFromNow(clock, this.#wanted.leaseMs);
-    let state = await this.#insist((within) => this.#ask(place, within));
+    const lease = leaseFromNow(clock, this.#request.leaseMs);
+    let state = await this.#retry((within) => this.#submit(entry, within));
     // Only one command was sent, so the validators' lease began after the start of `lease`.
-    if (state.state === 'granted' && place.asked === 1) return { id: place.id, token: state.token, lease };
-    if (state.state === 'waiting') state = await this.#turn(place);
+    if (state.state === 'granted' && entry.sent === 1) return { id: entry.id, token: state.token, lease };
+    if (state.state === 'waiting') state = await this.#awaitGrant(entry);
     if (state.state !== 'granted') return undefined;
     const { token } = state;
     // The grant may be some time old, and has only a short lease until it is confirmed.
     return this.#confirm(async (within) => {
-      const confirmed = leaseFromNow(clock, this.#wanted.leaseMs);
-      const answer = await this.#tools.client.submit({ kind: 'grant.renew', id: place.id, token }, within);
-      if (answer.ok) return { id: place.id, token, lease: confirmed };
+      const confirmed = leaseFromNow(clock, this.#request.leaseMs);
+      const answer = await this.#tools.client.submit({ kind: 'grant.renew', id: entry.id, token }, within);
+      if (answer.ok) return { id: entry.id, token, lease: confirmed };
       if (answer.code === 'GRANT_LOST') return undefined;
       throw grantError(this.#title, answer, this.#tools.nameOf);
     });
   }
 
-  /** Like `#insist`, but after the grant: `NO_QUORUM` would wrongly imply that nothing was granted. */
+  /** Like `#retry`, but after the grant: `NO_QUORUM` would wrongly imply that nothing was granted. */
   async #confirm<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
     try {
-      return await this.#insist(attempt);
+      return await this.#retry(attempt);
     } catch (error) {
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
       const name = this.#title;
@@ -119,19 +120,19 @@ export class Acquisition {
     }
   }
 
-  async #ask(place: Place, within: OrderingOptions): Promise<GrantStatus> {
-    const { name, sort, permits, count, leaseMs, value, wait } = this.#wanted;
+  async #submit(entry: QueueEntry, within: OrderingOptions): Promise<GrantStatus> {
+    const { name, sort, permits, count, leaseMs, value, wait } = this.#request;
     const { epoch } = this.#tools;
     const waitMs = wait ? Math.ceil(Math.min(maxWaitMs, waiterMs, this.#leftMs() * 1.1 + 1_000)) : 0;
-    const command = { kind: 'grant.acquire', name, id: place.id, sort, permits, count, leaseMs, waitMs, value, epoch };
-    const answer = await place.ask(command, within);
+    const command = { kind: 'grant.acquire', name, id: entry.id, sort, permits, count, leaseMs, waitMs, value, epoch };
+    const answer = await entry.submit(command, within);
     return this.#statusIn(answer);
   }
 
-  #turn(place: Place): Promise<GrantStatus> {
+  #awaitGrant(entry: QueueEntry): Promise<GrantStatus> {
     const { clock, client, self } = this.#tools;
-    const { name, signal, timeoutMs } = this.#wanted;
-    let saidAt = clock.now();
+    const { name, signal, timeoutMs } = this.#request;
+    let repeatedAt = clock.now();
     return client.until<GrantStatus>({
       topic: topicOf(name),
       signal,
@@ -140,25 +141,25 @@ export class Acquisition {
         const event = v.safeParse(grantEvent, payload);
         if (!event.success || event.output.type === 'vacant') return undefined;
         const { type, node, id } = event.output;
-        if (node !== self || id !== place.id) return undefined;
+        if (node !== self || id !== entry.id) return undefined;
         return type === 'granted'
           ? { state: 'granted', token: event.output.token }
           : { state: 'ended', how: 'expired' };
       },
       read: async (over) => {
         const now = clock.now();
-        const isDue = now - saidAt >= waiterMs / 3;
-        if (isDue) saidAt = now;
-        const state = isDue ? await this.#ask(place, { signal: over }) : await this.#look(place, over);
+        const isDue = now - repeatedAt >= waiterMs / 3;
+        if (isDue) repeatedAt = now;
+        const state = isDue ? await this.#submit(entry, { signal: over }) : await this.#readStatus(entry, over);
         // If the validators have no record of this id, the next repeat of the request restores it.
         return state.state === 'waiting' || state.state === 'unknown' ? undefined : state;
       },
     });
   }
 
-  async #look(place: Place, signal: AbortSignal): Promise<GrantStatus> {
+  async #readStatus(entry: QueueEntry, signal: AbortSignal): Promise<GrantStatus> {
     const { client, self } = this.#tools;
-    const answer = await client.query({ kind: 'grant.standing', node: self, id: place.id }, { signal });
+    const answer = await client.query({ kind: 'grant.standing', node: self, id: entry.id }, { signal });
     return this.#statusIn(answer);
   }
 
@@ -170,19 +171,19 @@ export class Acquisition {
   }
 
   /** Retries until answered or out of time. Rejects with the ordering's error, which explains more than `TIMED_OUT`. */
-  async #insist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
-    const { signal } = this.#wanted;
+  async #retry<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
+    const { signal } = this.#request;
     const withinMs = this.#leftMs();
     if (withinMs <= 0) throw this.#timedOut();
     return this.#tools.client.retry(attempt, { signal, withinMs, retryUnsent: true });
   }
 
   #timedOut(): Error {
-    return timedOut(this.#title, this.#wanted.timeoutMs ?? 0, this.#holder, this.#tools.nameOf);
+    return timedOut(this.#title, this.#request.timeoutMs ?? 0, this.#holder, this.#tools.nameOf);
   }
 
   get #title(): string {
-    return this.#wanted.title ?? this.#wanted.name;
+    return this.#request.title ?? this.#request.name;
   }
 
   #leftMs(): number {
@@ -190,12 +191,12 @@ export class Acquisition {
   }
 }
 
-/** A place in the queue, identified by its id. */
-class Place {
+/** An entry in the queue, identified by its id. */
+class QueueEntry {
   readonly id: string;
-  asked = 0;
+  sent = 0;
   /** How many of the requests sent were accepted, or may yet be. */
-  #open = 0;
+  #outstanding = 0;
   #withdrawal: Promise<void> | undefined;
   readonly #tools: CoordinationTools;
 
@@ -204,26 +205,26 @@ class Place {
     this.id = id;
   }
 
-  async ask(command: { readonly kind: string }, options: OrderingOptions): Promise<Answer> {
-    this.asked += 1;
-    this.#open += 1;
+  async submit(command: { readonly kind: string }, options: OrderingOptions): Promise<Answer> {
+    this.sent += 1;
+    this.#outstanding += 1;
     try {
       const answer = await this.#tools.client.submit(command, options);
-      if (!answer.ok) this.#open -= 1;
+      if (!answer.ok) this.#outstanding -= 1;
       return answer;
     } catch (error) {
-      if (isQuorateError(error, 'NO_QUORUM') || isQuorateError(error, 'NO_VALIDATORS')) this.#open -= 1;
+      if (isQuorateError(error, 'NO_QUORUM') || isQuorateError(error, 'NO_VALIDATORS')) this.#outstanding -= 1;
       throw error;
     }
   }
 
-  /** Withdraws the place. If that fails, the place expires with its wait or its lease. Never rejects. */
-  async leave(): Promise<void> {
-    if (this.#open > 0) this.#withdrawal ??= this.#withdraw();
+  /** Withdraws the entry. If that fails, it expires with its wait or its lease. Never rejects. */
+  async withdraw(): Promise<void> {
+    if (this.#outstanding > 0) this.#withdrawal ??= this.#sendWithdrawal();
     await this.#withdrawal;
   }
 
-  async #withdraw(): Promise<void> {
+  async #sendWithdrawal(): Promise<void> {
     const { client, onError } = this.#tools;
     try {
       await client.repeat({ kind: 'grant.withdraw', id: this.id }, { withinMs: waiterMs, retryUnsent: true });

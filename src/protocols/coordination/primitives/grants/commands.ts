@@ -34,7 +34,7 @@ export const grantCommands = v.variant('kind', [
     leaseMs: whole(minLeaseMs, maxLeaseMs),
     /** 0 means do not wait. Each repeat of the command restarts the wait from the current agreed time. */
     waitMs: whole(0, maxWaitMs),
-    /** Encoded by `codec.ts`: the value of a leader, or the terms of a claim. */
+    /** Encoded by `codec.ts`: the value of a leader, or a `ClaimSpec`. */
     value: v.optional(bytes(maxClaimBytes)),
     /** Higher at each start of the node. A higher epoch ends what the node held or waited for before. */
     epoch: v.optional(whole()),

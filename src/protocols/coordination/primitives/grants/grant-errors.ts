@@ -6,7 +6,7 @@ import type { Value } from '../../../../base/value.ts';
 import type { ErrorMessages } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import { holderSchema, type KnownHolder } from './commands.ts';
-import { type ClaimTerms, termsIn } from './path-set.ts';
+import { type ClaimSpec, decodeClaim } from './path-set.ts';
 import { refusalError } from './refusals.ts';
 
 type Refusal = Extract<Answer, { ok: false }>;
@@ -14,7 +14,7 @@ type Refusal = Extract<Answer, { ok: false }>;
 type NameOf = (node: string) => string;
 
 export function timedOut(name: string, afterMs: number, holder: KnownHolder | undefined, nameOf: NameOf): QuorateError {
-  const claim = holder?.value && termsIn(holder.value);
+  const claim = holder?.value && decodeClaim(holder.value);
   const taken = `${holder?.token === 0 ? 'requested earlier' : 'held'} by ${holder === undefined ? 'another node' : describeHolder(holder, claim, nameOf)}`;
   const message =
     afterMs === 0
@@ -28,12 +28,12 @@ export function timedOut(name: string, afterMs: number, holder: KnownHolder | un
   });
 }
 
-function describeHolder({ node, token }: KnownHolder, claim: ClaimTerms | undefined, nameOf: NameOf): string {
+function describeHolder({ node, token }: KnownHolder, claim: ClaimSpec | undefined, nameOf: NameOf): string {
   if (claim === undefined) return `${nameOf(node)} (token ${token})`;
   return `${claim.agent === undefined ? '' : `${claim.agent} on `}${nameOf(node)} (${claim.purpose})`;
 }
 
-const sentences: ErrorMessages = {
+const messages: ErrorMessages = {
   IDENTITY_IN_USE: ({ name }) =>
     `'${name}' was refused: a newer process has started with the identity of this node. Stop one of them, or give each a data directory of its own.`,
   ALREADY_EXISTS: ({ name, sort, permits, askedSort, asked }) =>
@@ -42,7 +42,7 @@ const sentences: ErrorMessages = {
 
 export function grantError(name: string, { code, data }: Refusal, nameOf: NameOf): QuorateError {
   if (code === 'TIMED_OUT') return timedOut(name, 0, parsedHolder(data['holder']), nameOf);
-  return refusalError({ code, data: { ...data, name } }, sentences);
+  return refusalError({ code, data: { ...data, name } }, messages);
 }
 
 function parsedHolder(holder: Value): KnownHolder | undefined {

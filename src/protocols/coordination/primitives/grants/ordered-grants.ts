@@ -10,7 +10,7 @@ import { checkNames, encodedWithin, givenName, readArguments, waitingOptions } f
 import type { ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
-import { Acquisition, type Wanted } from './acquisition.ts';
+import { Acquisition, type GrantRequest } from './acquisition.ts';
 import { grantsPage, inspection, maxLeaderValueBytes, maxPermits } from './commands.ts';
 import { orderedElection } from './election.ts';
 import { grantError } from './grant-errors.ts';
@@ -31,7 +31,7 @@ import { HeldGrant } from './held-grant.ts';
 
 const defaultLeaseMs = 10_000;
 /** How long releasing grants may delay the shutdown of a mesh, in milliseconds. */
-const giveBackMs = 1_000;
+const releaseOnStopMs = 1_000;
 
 export class OrderedGrants implements Grants {
   readonly #tools: CoordinationTools;
@@ -84,11 +84,11 @@ export class OrderedGrants implements Grants {
   async stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const releases = [...this.#held].map((grant) => grant.release());
-    const withdrawals = [...this.#waiting].map((acquisition) => acquisition.leave());
-    await within(this.#tools.clock, giveBackMs, Promise.all([...releases, ...withdrawals]));
+    const withdrawals = [...this.#waiting].map((acquisition) => acquisition.withdraw());
+    await within(this.#tools.clock, releaseOnStopMs, Promise.all([...releases, ...withdrawals]));
   }
 
-  #take(what: Pick<Wanted, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
+  #take(what: Pick<GrantRequest, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
     const { wait = true } = options;
     const timeoutMs = this.#tools.client.timeoutOf(options.timeoutMs);
     return this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
@@ -100,26 +100,26 @@ export class OrderedGrants implements Grants {
     const decoded = decodeValue(encoded);
     // Use the value that other nodes will read, not the caller's object, which may change.
     const value = decoded.ok ? decoded.value : undefined;
-    const wanted = { name, sort: 'election', permits: 1, count: 1, value: encoded } as const;
-    return this.acquire(options, { ...wanted, timeoutMs: options.timeoutMs, wait: true }, value);
+    const request = { name, sort: 'election', permits: 1, count: 1, value: encoded } as const;
+    return this.acquire(options, { ...request, timeoutMs: options.timeoutMs, wait: true }, value);
   }
 
   /** Waits in the queue, then keeps the grant until it is released or the mesh stops. */
   async acquire(
     { leaseMs = defaultLeaseMs, signal }: GrantOptions,
-    wanted: Omit<Wanted, 'signal' | 'leaseMs'>,
+    request: Omit<GrantRequest, 'signal' | 'leaseMs'>,
     value?: Value,
   ): Promise<HeldGrant> {
     const either = firstOf(this.#stopping.signal, signal);
     either.throwIfAborted();
-    const acquisition = new Acquisition(this.#tools, { ...wanted, leaseMs, signal: either });
+    const acquisition = new Acquisition(this.#tools, { ...request, leaseMs, signal: either });
     this.#waiting.add(acquisition);
     const acquired = await acquisition.run().finally(() => this.#waiting.delete(acquisition));
     const grant = new HeldGrant({
       ...acquired,
       tools: this.#tools,
-      name: wanted.title ?? wanted.name,
-      count: wanted.count,
+      name: request.title ?? request.name,
+      count: request.count,
       value,
       leaseMs,
       onEnd: (ended) => void this.#held.delete(ended),

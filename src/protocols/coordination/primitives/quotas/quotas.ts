@@ -6,6 +6,7 @@
  */
 
 import * as v from 'valibot';
+import { whenSettled } from '../../../../base/catching.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
 import { parseReply } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
@@ -97,7 +98,7 @@ export class OrderedQuotas implements Quotas {
   async report(report: TotalReport): Promise<TotalState> {
     const send = (): Promise<Answer> => this.#send(report);
     const before = this.#reports.get(report.limit);
-    const answered = before === undefined ? send() : before.then(send, send);
+    const answered = before === undefined ? send() : whenSettled(before).then(send);
     this.#reports.set(report.limit, answered);
     try {
       const value = accepted(await answered);

@@ -23,13 +23,13 @@ export const maxClients = 64;
 /** The highest rate in tokens per second, and the largest capacity. */
 const maxQuotaRate = 1e9;
 /** A limit with a full bucket is removed after being unused this long. All times here are in agreed time. */
-const forgottenAfterMs = 60_000;
+const idleMs = 60_000;
 /** The longest time that an empty bucket may take to fill, so that no limit is kept forever. */
 export const maxFillMs = 86_400_000;
 /** The length of a counting window. A node's grants count for one to two windows. */
-const countedMs = 1_000;
+const windowMs = 1_000;
 /** A node that got less than it wanted counts as wanting more for this long. */
-const askedAgainMs = 250;
+const throttledMs = 250;
 
 const rate = v.pipe(v.number(), v.minValue(1e-6), v.maxValue(maxQuotaRate));
 const capacity = whole(1, maxQuotaRate);
@@ -42,18 +42,18 @@ const take = v.strictObject({
   want: whole(1),
 });
 /** Queries a limit's `[rate, capacity]`; undefined if it is not in use. */
-const terms = v.strictObject({ kind: v.literal('quotas.terms'), limit });
+const configQuery = v.strictObject({ kind: v.literal('quotas.terms'), limit });
 
 export type QuotasCommand = v.InferOutput<typeof take>;
-export type QuotasQuery = v.InferOutput<typeof terms>;
+export type QuotasQuery = v.InferOutput<typeof configQuery>;
 
 interface Client {
-  /** The tokens granted in the current window of `countedMs`, and in the previous one. */
+  /** The tokens granted in the current window of `windowMs`, and in the previous one. */
   granted: number;
   grantedBefore: number;
-  stretch: number;
+  window: number;
   /** If the node got less than it wanted, it counts as wanting more until this time. */
-  hungryUntil: number;
+  throttledUntil: number;
 }
 
 interface Quota {
@@ -69,8 +69,8 @@ const client = row({
   node: knownNode,
   granted: whole(),
   grantedBefore: whole(),
-  stretch: whole(),
-  hungryUntil: finite,
+  window: whole(),
+  throttledUntil: finite,
 });
 const bucketSchema = v.strictTuple([limit, knownNode, rate, capacity, finite, finite, v.array(client.schema)]);
 const snapshotSchema = v.array(bucketSchema);
@@ -79,7 +79,7 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
   readonly name = 'quotas';
   readonly maxStateBytes = 4 << 20;
   readonly commands = take;
-  readonly queries = terms;
+  readonly queries = configQuery;
   readonly countsBytes = true;
   readonly #quotas = new Map<string, Quota>();
   readonly #room = new Room();
@@ -96,32 +96,32 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
       }
       const bucket = new TokenBucket({ rate, capacity, tokens: capacity, now: time });
       quota = { by: client, bucket, clients: new Map() };
-      this.#keep(command.limit, quota);
+      this.#add(command.limit, quota);
     }
     const inUse = quota.bucket.state;
     if (inUse.rate !== rate || inUse.capacity !== capacity) {
       return refused('CONFLICT', { name: command.limit, rate: inUse.rate, capacity: inUse.capacity });
     }
-    this.#seat(quota, client, maxBytes);
+    this.#touch(quota, client, maxBytes);
     const answer = grant(quota, client, command.want, time);
     const fullInMs = Math.ceil(quota.bucket.waitMs(capacity, 0, time));
-    context.schedule(command.limit, time + Math.max(forgottenAfterMs, fullInMs + 1));
+    context.schedule(command.limit, time + Math.max(idleMs, fullInMs + 1));
     return done(answer);
   }
 
   /** Marks the node as most recently seen. If there is no room for it, it replaces the least recently seen. */
-  #seat({ clients }: Quota, node: NodeId, maxBytes: number): void {
+  #touch({ clients }: Quota, node: NodeId, maxBytes: number): void {
     const known = clients.get(node);
-    const [longestUnseen] = clients.keys();
+    const [leastRecent] = clients.keys();
     const hasRoom = clients.size < maxClients && this.#room.admits(node, clientBytes, maxBytes);
-    const leaves = known === undefined && !hasRoom ? longestUnseen : undefined;
-    if (leaves !== undefined && clients.delete(leaves)) this.#room.charge(leaves, -clientBytes);
+    const evicted = known === undefined && !hasRoom ? leastRecent : undefined;
+    if (evicted !== undefined && clients.delete(evicted)) this.#room.charge(evicted, -clientBytes);
     if (known === undefined) this.#room.charge(node, clientBytes);
     clients.delete(node);
-    clients.set(node, known ?? { granted: 0, grantedBefore: 0, stretch: 0, hungryUntil: 0 });
+    clients.set(node, known ?? { granted: 0, grantedBefore: 0, window: 0, throttledUntil: 0 });
   }
 
-  #keep(name: string, quota: Quota): void {
+  #add(name: string, quota: Quota): void {
     this.#quotas.set(name, quota);
     this.#room.charge(quota.by, bytesOf(name));
     for (const node of quota.clients.keys()) this.#room.charge(node, clientBytes);
@@ -155,7 +155,7 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
     for (const [name, by, rate, capacity, tokens, now, clients] of v.parse(snapshotSchema, snapshot)) {
       const known = clients.map(({ node, ...counted }): [NodeId, Client] => [node, counted]);
       const bucket = new TokenBucket({ rate, capacity, tokens, now });
-      this.#keep(name, { by, bucket, clients: new Map(known) });
+      this.#add(name, { by, bucket, clients: new Map(known) });
     }
   }
 }
@@ -170,11 +170,11 @@ function grant({ bucket, clients }: Quota, node: NodeId, want: number, time: num
   roll(client, time);
   const { rate, capacity } = bucket.state;
   const mine = client.granted + client.grantedBefore;
-  let hungry = 0;
+  let throttled = 0;
   let someoneHasLess = false;
   for (const [other, counts] of clients) {
-    if (other === node || counts.hungryUntil <= time) continue;
-    hungry += 1;
+    if (other === node || counts.throttledUntil <= time) continue;
+    throttled += 1;
     roll(counts, time);
     someoneHasLess ||= counts.granted + counts.grantedBefore < mine;
   }
@@ -182,17 +182,17 @@ function grant({ bucket, clients }: Quota, node: NodeId, want: number, time: num
   const granted = Math.max(0, Math.min(want, Math.floor(bucket.level(time) - kept)));
   bucket.spend(granted, time);
   client.granted += granted;
-  client.hungryUntil = granted < want ? time + askedAgainMs : 0;
+  client.throttledUntil = granted < want ? time + throttledMs : 0;
   if (granted === want) return [granted, 0];
   // Retry once a good part of the rest has refilled. The more nodes compete, the longer that takes.
   const worthIt = Math.min(want - granted, Math.max(1, capacity / 2));
-  return [granted, Math.max(1, Math.ceil(Math.min(askedAgainMs / 2, (worthIt * (1 + hungry) * 1_000) / rate)))];
+  return [granted, Math.max(1, Math.ceil(Math.min(throttledMs / 2, (worthIt * (1 + throttled) * 1_000) / rate)))];
 }
 
 function roll(client: Client, time: number): void {
-  const stretch = Math.floor(time / countedMs);
-  if (stretch === client.stretch) return;
-  client.grantedBefore = stretch === client.stretch + 1 ? client.granted : 0;
+  const window = Math.floor(time / windowMs);
+  if (window === client.window) return;
+  client.grantedBefore = window === client.window + 1 ? client.granted : 0;
   client.granted = 0;
-  client.stretch = stretch;
+  client.window = window;
 }

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { MapChange } from '../../../../../src/protocols/coordination/primitives/atoms/atoms.ts';
-import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { SharedOrder, settle } from '../../local-tools.ts';
 
 function subject() {

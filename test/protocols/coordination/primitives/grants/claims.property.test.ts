@@ -5,7 +5,7 @@ import { overlap, parsePatterns } from '../../../../../src/base/checks/path-patt
 import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { claimsName, termsIn } from '../../../../../src/protocols/coordination/primitives/grants/path-set.ts';
+import { claimsName, decodeClaim } from '../../../../../src/protocols/coordination/primitives/grants/path-set.ts';
 import { runs } from '../../../../simulation/seeds.ts';
 import { alice, bob, carol, idOf, Log, type Told } from './log.ts';
 
@@ -87,11 +87,11 @@ class World {
 
   /** The owner is told by the agent, which is the number of the claim. */
   ownerOf({ value }: Listed): string {
-    return (this.known[Number(termsIn(value)?.agent)] as Known).owner;
+    return (this.known[Number(decodeClaim(value)?.agent)] as Known).owner;
   }
 
   exclude(one: Listed, other: Listed): boolean {
-    const [some, others] = [one, other].map(({ value }) => parsePatterns(termsIn(value)?.paths ?? [], 1_000) ?? []);
+    const [some, others] = [one, other].map(({ value }) => parsePatterns(decodeClaim(value)?.paths ?? [], 1_000) ?? []);
     return this.ownerOf(one) !== this.ownerOf(other) && overlap(some ?? [], others ?? []);
   }
 }
@@ -114,7 +114,7 @@ it('never grants what another owner holds, and everybody gets a turn', () => {
       for (let left = world.all(); left.length > 0; left = world.all()) {
         const holders = left.filter(({ token }) => token > 0);
         expect(holders.length).toBeGreaterThan(0);
-        for (const { value, node, token } of holders) world.log.release(node, Number(termsIn(value)?.agent), token);
+        for (const { value, node, token } of holders) world.log.release(node, Number(decodeClaim(value)?.agent), token);
       }
     }),
     { numRuns: runs(500) },
@@ -132,7 +132,7 @@ it('lets no owner wait for itself', () => {
         // All others give back what they have, and what they get.
         const others = (): Listed[] => world.all().filter((one) => one.token > 0 && world.ownerOf(one) !== owner);
         for (let held = others(); held.length > 0; held = others()) {
-          for (const { value, node, token } of held) world.log.release(node, Number(termsIn(value)?.agent), token);
+          for (const { value, node, token } of held) world.log.release(node, Number(decodeClaim(value)?.agent), token);
         }
         expect(world.all().filter((one) => one.token === 0 && world.ownerOf(one) === owner)).toEqual([]);
       }
@@ -186,14 +186,14 @@ it('answers what holds a path with 1,000 claims, and pages of all', () => {
   };
   for (let id = 0; id < 1_000; id++) expect(claim(id, [`src/part-${id}/**`])).toMatchObject({ state: 'granted' });
   expect(log.query({ kind: 'grant.claims', overlapping: 'src/part-77/deep/file.ts' })).toMatchObject({
-    claims: [{ place: 0, value: expect.toSatisfy((value) => termsIn(value)?.agent === '77') }],
+    claims: [{ place: 0, value: expect.toSatisfy((value) => decodeClaim(value)?.agent === '77') }],
   });
   const seen = new Set<string | undefined>();
   let after: string | undefined;
   do {
     const page = log.query({ kind: 'grant.claims', ...(after === undefined ? {} : { after }) });
     const { claims, next } = page as unknown as { claims: Listed[]; next?: string };
-    for (const { value } of claims) seen.add(termsIn(value)?.agent);
+    for (const { value } of claims) seen.add(decodeClaim(value)?.agent);
     after = next;
   } while (after !== undefined);
   expect(seen.size).toBe(1_000);

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { Atoms } from '../../../../../src/protocols/coordination/primitives/atoms/atoms.ts';
-import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer, maxPageEntries } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import {
   CounterReducer,
   SequenceReducer,
 } from '../../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { localNode, SharedOrder } from '../../local-tools.ts';
 
 const reducers = () => [new SequenceReducer(), new CounterReducer(), new MapReducer()];

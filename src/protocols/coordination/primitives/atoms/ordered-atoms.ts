@@ -167,10 +167,10 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
 function written(answer: Answer): Value {
   if (answer.ok || answer.code !== 'CONFLICT') return accepted(answer);
   const { key, expected, actual } = answer.data;
-  throw refusalError({ code: 'CONFLICT', data: { key, expected, actual } }, { CONFLICT: conflictSentence });
+  throw refusalError({ code: 'CONFLICT', data: { key, expected, actual } }, { CONFLICT: conflictMessage });
 }
 
-const conflictSentence = ({ key, actual, expected }: ErrorData): string =>
+const conflictMessage = ({ key, actual, expected }: ErrorData): string =>
   `Key '${key}' is at version ${actual}, not ${expected}: it was changed meanwhile. Read it again before you retry.`;
 
 const conditionOf = (ifVersion: number | undefined): { readonly ifVersion?: number } =>
