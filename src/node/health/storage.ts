@@ -29,6 +29,9 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   streams: (name) => `Give streams a shorter keepMs, or delete some ('quorate streams ${name}' lists them)`,
   proposals: () => 'Wait for the votes to end, and propose with a shorter deadlineMs',
   barrier: () => 'Use barriers again instead of creating new ones: each is kept until it is unused for an hour',
+  locks: () => "Release locks and claims that are no longer needed ('quorate lock list' shows them)",
+  counters: () => 'Stop creating counters, which cannot be deleted: keep short-lived numbers in a map',
+  sequences: () => 'Stop creating sequences, which cannot be deleted: let many uses share one',
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 
@@ -37,8 +40,11 @@ const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'N
 
 const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
 
+/** These are not counted by name. */
+const unnamedKinds = ['uploads', 'schedules', 'proposals', 'locks', 'counters', 'sequences'];
+
 function describeUser({ kind, name, bytes }: StorageUser): string {
-  return `${['uploads', 'schedules', 'proposals'].includes(kind) ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
+  return `${unnamedKinds.includes(kind) ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */

@@ -40,6 +40,9 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['streams', 'streams'],
   ['proposals', 'proposals'],
   ['barrier', 'barrier'],
+  ['grant', 'locks'],
+  ['counter', 'counters'],
+  ['sequence', 'sequences'],
   ['values', 'uploads'],
 ]);
 

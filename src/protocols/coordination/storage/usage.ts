@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 
 export interface StorageUsage {
-  /** The bytes of all tasks, runs of workflows, maps, saved states, votes and barriers. The files are larger. */
+  /** The bytes of all tasks, runs of workflows, maps, saved states, locks, counters, votes and barriers. The files are larger. */
   readonly usedBytes: number;
   readonly quotaBytes: number;
   /**
@@ -29,7 +29,7 @@ export interface StorageUsage {
 export interface StorageUser {
   /**
    * `agents` are the saved states of one kind of agent. `streams` are those whose names are alike up to the first slash.
-   * `uploads` are large values that nothing refers to yet.
+   * `uploads` are large values that nothing refers to yet. `locks` include permits, leaderships and claims.
    */
   readonly kind:
     | 'queue'
@@ -40,6 +40,9 @@ export interface StorageUser {
     | 'streams'
     | 'proposals'
     | 'barrier'
+    | 'locks'
+    | 'counters'
+    | 'sequences'
     | 'uploads';
   readonly name: string;
   readonly bytes: number;

@@ -71,7 +71,7 @@ export abstract class NumberReducer implements RowReducer<NumberCommand, NumberQ
 
   /** All numbers of a node share one account, because an account takes more room than a number. */
   #payer(node: NodeId): Payer {
-    return { node, name: this.name };
+    return { node, name: `${this.name}s` };
   }
 }
 
