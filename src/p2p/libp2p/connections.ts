@@ -18,9 +18,10 @@ import { notQuorate, stopped, unreachable } from '../network-errors.ts';
 import { Guests } from './guests.ts';
 import type { InboundGate } from './inbound-gate.ts';
 import { isProbe, Probes } from './probes.ts';
+import { isUnsupported } from './protocol-choice.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
-import { isUnsupported, type Streams } from './streams.ts';
+import type { Streams } from './streams.ts';
 
 const membersOnly = /^\/(quorate|meshsub|floodsub)\//;
 

@@ -9,9 +9,8 @@ import type { Connection } from '@libp2p/interface';
 import type { Hello, Refusal } from '../admission/handshake.ts';
 import { looksLikeText } from './dial-error.ts';
 import { isMarked, nonceBytes } from './opening.ts';
-import { pingProtocol } from './probes.ts';
+import { isUnsupported, pingProtocol } from './protocol-choice.ts';
 import { gateOf } from './protocol-gate.ts';
-import { isUnsupported } from './streams.ts';
 import { DialFailure } from './transport.ts';
 
 /** Both nodes show the detail. The older one cuts it at 256 characters. */

@@ -2,6 +2,7 @@
  * libp2p's identify and ping. A node answers them, so that stock tools can probe it. It asks a peer to identify only
  * if the application needs that: Quorate learns all it needs from the hello.
  */
+
 import { type Identify, identify } from '@libp2p/identify';
 import {
   type Connection,
@@ -12,8 +13,8 @@ import {
 } from '@libp2p/interface';
 import { ping } from '@libp2p/ping';
 import type { GossipComponents } from './gossip.ts';
+import { pingProtocol } from './protocol-choice.ts';
 
-export const pingProtocol = '/ipfs/ping/1.0.0';
 /** A ping has 32 bytes. The stock handler reads all that arrives, even while the peer does not take the echo. */
 const maxPingBytes = 65_536;
 

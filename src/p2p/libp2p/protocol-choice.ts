@@ -7,6 +7,7 @@
  */
 const header = lineOf('/multistream/1.0.0');
 const unknown = lineOf('na');
+export const pingProtocol = '/ipfs/ping/1.0.0';
 const encryptions = ['/tls/1.0.0', '/noise'];
 /** An application may try many versions of its own protocol. */
 const maxStreamProposals = 16;
@@ -79,4 +80,9 @@ export function checkEncryptionChoice(): (bytes: Uint8Array) => boolean | undefi
     if (heard === undefined) return false;
     return heard.protocol === undefined ? undefined : true;
   };
+}
+
+/** Reports whether `newStream` failed because the peer has answered `na`. */
+export function isUnsupported(error: unknown): boolean {
+  return error instanceof Error && error.name === 'UnsupportedProtocolError';
 }

@@ -1,4 +1,5 @@
 /** A node's channels: which protocols it accepts, from which peers, and how many channels at a time. */
+
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -6,6 +7,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
 import { unreachable, unsupported } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';
+import { isUnsupported } from './protocol-choice.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
@@ -128,8 +130,4 @@ export class Streams {
     if (!channel.closed) session.channels.add(channel);
     return channel;
   }
-}
-
-export function isUnsupported(error: unknown): boolean {
-  return error instanceof Error && error.name === 'UnsupportedProtocolError';
 }

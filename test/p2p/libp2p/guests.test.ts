@@ -111,7 +111,7 @@ it('a new guest takes the place of the one that is idle longest, and of none tha
   const guests = new Guests(hurriedClock().clock);
   const made = Array.from({ length: 258 }, () => ({
     connection: { streams: [] as number[] },
-    welcome: vi.fn(),
+    acceptAsGuest: vi.fn(),
     close: vi.fn(),
   }));
   const all = made as unknown as Session[];
