@@ -122,7 +122,7 @@ it('a new guest takes the place of the one that is idle longest, and of none tha
   expect(made.flatMap(({ close }, at) => (close.mock.calls.length > 0 ? [at] : []))).toEqual([2]);
   for (const { connection } of made) connection.streams.push(1);
   expect(guests.enter(all[257] as Session)).toBe(false);
-  expect(made[257]?.welcome).not.toHaveBeenCalled();
+  expect(made[257]?.acceptAsGuest).not.toHaveBeenCalled();
 });
 
 /** Sends frames on a hello stream, and returns all that the node answers. */
