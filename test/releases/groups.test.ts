@@ -100,7 +100,11 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
     await Promise.all(old.map((node) => node.kill()));
     // Without the newcomer, there is no quorum.
     const nodes = [0, 1, 3].map((host) => start(host));
+    await expect.poll(async () => (await nodes[2]?.call('status'))?.replica?.executed).toBeGreaterThan(150);
+    // Commands wait until every validator has run this release.
+    const last = start(2);
     expect(await nodes[2]?.call('count', 1)).toBe(151);
+    await last.kill();
     await expectOneState(nodes);
   });
 
@@ -155,6 +159,21 @@ test.each(['stop', 'kill'] as const)(
     for (const node of nodes) expect(node.logged).not.toMatch(/differs from|cannot run|has stopped|damaged/);
   },
 );
+
+test('validators of bfe389bf go on without one that never comes back, once it is removed', async () => {
+  const from = await releasedPackage('bfe389bf');
+  await using site = await hosts(3);
+  const validators = await site.ids();
+  const start = (host: number, version?: string) =>
+    site.start(host, version, { dataDir: site.dataDirOf(host), coordination: { validators, changes: 'trust' } });
+  const old = [0, 1, 2].map((host) => start(host, from)) as Four;
+  await old[2].call('count', 5);
+  await Promise.all(old.map((node) => node.kill()));
+  const [first, second] = [start(0), start(1)];
+  await expect.poll(() => first.call('notUpgraded')).toEqual([validators[2]]);
+  await first.call('removeValidator', validators[2]);
+  expect(await second.call('count', 1)).toBe(6);
+});
 
 /** `rolling-upgrade.test.ts` names its validators. Here the mesh chooses them. */
 test('three hosts of 40d65591 with default options are upgraded one at a time under load', async () => {
