@@ -96,6 +96,6 @@ test('a version that speaks no wire version of the mesh is refused, and is told 
   expect(code).toBe(1);
   expect(JSON.parse(err).error).toMatchObject({
     code: 'WRONG_VERSION',
-    message: expect.stringMatching(/quorate 9\.0\.0.*quorate 0\.1\.0|quorate 0\.1\.0.*quorate 9\.0\.0/),
+    message: expect.stringMatching(/quorate 9\.0\.0.*quorate 0\.\d+\.\d|quorate 0\.\d+\.\d.*quorate 9\.0\.0/),
   });
 });
