@@ -22,7 +22,7 @@ import {
   takenSchema,
 } from './commands.ts';
 import { FencedStore } from './fenced-store.ts';
-import { RecordSession, type RecordTools } from './record-session.ts';
+import { RecordHolder, type RecordTools } from './record-holder.ts';
 import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
 import { inRank } from './version-vector.ts';
 
@@ -41,7 +41,7 @@ export type HoldResult =
 export class AgentRecords implements Records {
   readonly orphanTopic: (kind: string) => string = orphanTopic;
   readonly #tools: RecordTools;
-  #session: RecordSession | undefined;
+  #holder: RecordHolder | undefined;
   #turns = 0;
   #attempts = 0;
   #hasStopped = false;
@@ -84,9 +84,9 @@ export class AgentRecords implements Records {
         await untilAborted(other.releasing, within.signal);
         other = this.#heldHere(wanted.id);
       }
-      const session = this.#open();
+      const holder = this.#open();
       if (record?.isHeld !== true)
-        record = new FencedStore(this.#tools, session, {
+        record = new FencedStore(this.#tools, holder, {
           id: wanted.id,
           kind: wanted.of,
           attempt: ++this.#attempts,
@@ -94,13 +94,13 @@ export class AgentRecords implements Records {
         });
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
-      const command = { kind: 'states.take', turn: session.turn, attempt, ...wanted };
+      const command = { kind: 'states.take', turn: holder.turn, attempt, ...wanted };
       const answer = await this.#tools.client.submit(command, within).catch((error: unknown) => {
         if (record !== undefined && isUnsent(error)) record.isDoubtful = isDoubtful;
         throw error;
       });
       record.isDoubtful = isDoubtful;
-      return resultOf(answer, record, session);
+      return resultOf(answer, record, holder);
     };
     const giveUp = (): void => {
       if (record?.isDoubtful === true) void record.release({ isUnfinished: true });
@@ -168,20 +168,20 @@ export class AgentRecords implements Records {
 
   async stop(): Promise<void> {
     this.#hasStopped = true;
-    const records = [...(this.#session?.members.values() ?? [])] as FencedStore[];
+    const records = [...(this.#holder?.members.values() ?? [])] as FencedStore[];
     await Promise.all(records.map(({ saving }) => saving));
-    await this.#session?.close('stopped');
+    await this.#holder?.close('stopped');
   }
 
   #heldHere(id: AgentId): FencedStore | undefined {
-    return this.#session?.isOver === false ? (this.#session.members.get(id) as FencedStore | undefined) : undefined;
+    return this.#holder?.isOver === false ? (this.#holder.members.get(id) as FencedStore | undefined) : undefined;
   }
 
-  #open(): RecordSession {
+  #open(): RecordHolder {
     if (this.#hasStopped) throw stopped();
-    if (this.#session?.isOver !== false)
-      this.#session = new RecordSession(this.#tools, [this.#tools.epoch, ++this.#turns]);
-    return this.#session;
+    if (this.#holder?.isOver !== false)
+      this.#holder = new RecordHolder(this.#tools, [this.#tools.epoch, ++this.#turns]);
+    return this.#holder;
   }
 
   /** Returns the state of the winning save, merged with the others. */
@@ -206,12 +206,12 @@ export class AgentRecords implements Records {
 const isUnsent = (error: unknown): boolean =>
   error instanceof QuorateError && ['NO_QUORUM', 'NO_VALIDATORS', 'REJECTED', 'WRONG_VERSION'].includes(error.code);
 
-function resultOf(answer: Answer, record: FencedStore, session: RecordSession): HoldResult {
+function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): HoldResult {
   const { id, kind } = record;
   if (!answer.ok && answer.code === 'CONFLICT') return { outcome: 'held', node: answer.data['node'] as NodeId };
   if (!answer.ok && answer.code === 'NOT_FOUND') return { outcome: 'absent' };
   const taken = answer.ok ? parseReply(takenSchema, answer.value) : undefined;
-  if (taken !== undefined) session.confirm(taken.session);
+  if (taken !== undefined) holder.confirm(taken.session);
   if (!record.isHeld) {
     const text = `This node's lease ended while it took the record of agent '${id}'. Try again.`;
     throw new QuorateError('UNKNOWN_OUTCOME', text, { id });

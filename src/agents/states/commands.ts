@@ -26,14 +26,14 @@ const save = v.strictObject({
 });
 const need = v.picklist(['new', 'open']);
 const prefix = v.pipe(v.string(), v.maxLength(maxNameLength));
-/** The epoch of the process, and its count of sessions. A later turn ends the node's earlier session. */
+/** The epoch of the process, and its count of incarnations. A later turn ends the node's earlier incarnation. */
 const turn = v.strictTuple([whole(), whole()]);
 /** Rises with each take of a process. A resent take keeps its number. */
 const attempt = whole(1);
 
 export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
-  /** Renews the lease. Like `take` and `release`, it opens the session if necessary. */
+  /** Renews the lease. Like `take` and `release`, it opens the incarnation if necessary. */
   v.strictObject({ kind: v.literal('states.attend'), turn }),
   v.strictObject({ kind: v.literal('states.close'), turn }),
   v.strictObject({
@@ -85,7 +85,7 @@ export const queries = v.variant('kind', [
 export type Command = v.InferOutput<typeof commands>;
 export type Query = v.InferOutput<typeof queries>;
 export type CommandOf<Verb extends string> = Extract<Command, { kind: `states.${Verb}` }>;
-export type Turn = v.InferOutput<typeof turn>;
+export type IncarnationId = v.InferOutput<typeof turn>;
 
 export interface ArchivedSave extends SaveName {
   readonly kind: string;

@@ -7,7 +7,7 @@ import { parseReply, unwrap } from '../../protocols/coordination/client/answers.
 import type { LossReason } from '../../protocols/coordination/client/lease.ts';
 import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
 import { recordLeaseMs } from './commands.ts';
-import type { RecordSession, RecordTools, SessionMember } from './record-session.ts';
+import type { HeldMember, RecordHolder, RecordTools } from './record-holder.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
@@ -19,7 +19,7 @@ const whyLost: Partial<Record<LossReason, string>> = {
 const leaseEnded =
   "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
 
-export class FencedStore implements StateStore, SessionMember {
+export class FencedStore implements StateStore, HeldMember {
   readonly id: AgentId;
   readonly kind: string;
   readonly attempt: number;
@@ -33,7 +33,7 @@ export class FencedStore implements StateStore, SessionMember {
   /** Set once the record is being given up. Never rejects. */
   releasing: Promise<void> | undefined;
   readonly #tools: RecordTools;
-  readonly #session: RecordSession;
+  readonly #holder: RecordHolder;
   readonly #lost = new AbortController();
   /** Aborts the release. */
   readonly #done = new AbortController();
@@ -45,16 +45,16 @@ export class FencedStore implements StateStore, SessionMember {
 
   constructor(
     tools: RecordTools,
-    session: RecordSession,
+    holder: RecordHolder,
     { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
   ) {
     this.#tools = tools;
-    this.#session = session;
+    this.#holder = holder;
     this.id = id;
     this.kind = kind;
     this.attempt = attempt;
     this.isSupervised = isSupervised;
-    session.members.set(id, this);
+    holder.members.set(id, this);
   }
 
   /** `data.reason` of its reason is `withdrawn` if the record was deleted. */
@@ -63,7 +63,7 @@ export class FencedStore implements StateStore, SessionMember {
   }
 
   get isHeld(): boolean {
-    return !this.#session.isOver && !this.signal.aborted;
+    return !this.#holder.isOver && !this.signal.aborted;
   }
 
   get saving(): Promise<void> | undefined {
@@ -116,7 +116,7 @@ export class FencedStore implements StateStore, SessionMember {
 
   /** Ends a take that has certainly taken nothing. */
   drop(): void {
-    if (this.#session.members.get(this.id) === this) this.#session.members.delete(this.id);
+    if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
   }
 
   async #write(state: Uint8Array): Promise<void> {
@@ -128,12 +128,12 @@ export class FencedStore implements StateStore, SessionMember {
     const need = state.length > Math.max(this.#bytes, maxStateBytes) ? 'new' : 'open';
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need };
     const answer = await client.repeat(command, { ...resentUntil(signal), need }).catch((error: unknown) => {
-      if (isQuorateError(error, 'STOPPED')) this.#session.end('stopped');
+      if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
       throw signal.aborted ? signal.reason : error;
     });
     if (!answer.ok && answer.code === 'STALE_TOKEN') {
       if (answer.data['isDeleted'] === true) this.lose('withdrawn');
-      else this.#session.end('expired');
+      else this.#holder.end('expired');
       throw signal.reason;
     }
     unwrap(answer);
@@ -145,15 +145,15 @@ export class FencedStore implements StateStore, SessionMember {
     this.#abort('released');
     const { id, attempt, isDoubtful } = this;
     const { signal } = this.#done;
-    const command = { kind: 'states.release', turn: this.#session.turn, id, attempt, isUnfinished, isDoubtful };
+    const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
     try {
       if (signal.aborted) return;
       const answer = await this.#tools.client.repeat(command, resentUntil(signal));
-      this.#session.confirm(parseReply(v.number(), unwrap(answer)));
+      this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;
       // The validators must not go on counting a record as held that this node has forgotten.
-      this.#session.end('unknown');
+      this.#holder.end('unknown');
       if (!isQuorateError(error, 'STOPPED')) this.#tools.onError(error, `releasing the record of agent ${id}`);
     } finally {
       this.drop();

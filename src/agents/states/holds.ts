@@ -1,24 +1,24 @@
 /**
- * Which node holds the record of an agent. A node has one session with a lease, and holds its records under it.
+ * Which node holds the record of an agent. A node holds its records as one incarnation, whose lease its session renews.
  *
- * Invariant: a hold counts only while its session is the node's present one. So a session ends in constant time, and its
- * rows are swept afterwards, in portions. The agents of a session that was not closed become orphans then.
+ * Invariant: a hold counts only while its incarnation is the node's present one. So that ends in constant time, and its
+ * rows are swept afterwards, in batches. Its agents become orphans then, unless it was closed.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { holderTopic, orphanTopic, recordLeaseMs, type Turn } from './commands.ts';
+import { holderTopic, type IncarnationId, orphanTopic, recordLeaseMs } from './commands.ts';
 
 /** The most agents that one call sweeps, or lists. */
 const portion = 200;
 /** A loss after holding this long counts as the first in a row. Milliseconds. */
 const goodHoldMs = 60_000;
 
-export interface Session {
+export interface Incarnation {
   readonly node: NodeId;
   /** A token. It tells the holder whether a late command has opened an ended turn again. */
   readonly number: number;
-  readonly turn: Turn;
+  readonly turn: IncarnationId;
   readonly until: number;
 }
 
@@ -32,11 +32,13 @@ export interface Hold {
   readonly since: number;
 }
 
-const sessions = table<[node: NodeId], readonly [number: number, turn: Turn, until: number]>('states.session');
-/** Sessions that are being swept. */
+const incarnations = table<[node: NodeId], readonly [number: number, turn: IncarnationId, until: number]>(
+  'states.session',
+);
+/** Incarnations that are being swept. */
 const ended = table<[session: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
 const holds = table<[id: string], readonly [string, NodeId, number, number, number | undefined, number]>('states.hold');
-/** The last take of each id in a session. It outlives its hold if a copy of that or an earlier take must be refused. */
+/** The last take of each id in an incarnation. It outlives its hold if a copy of that or an earlier take must be refused. */
 export const attempts = table<[session: number, id: string], readonly [attempt: number, isKept: boolean]>(
   'states.attempt',
 );
@@ -46,44 +48,44 @@ const orphans = table<[kind: string, id: string], number>('states.orphan');
 
 /** Returns the payer of a node's rows that belong to no single kind. */
 export const asHolder = (node: NodeId): Payer => ({ node, name: '' });
-const leaseOf = ({ node, until }: Session): RowDeadline => ({ at: until, key: node, kind: 'timer' });
-export const compareTurns = (a: Turn, b: Turn): number => a[0] - b[0] || a[1] - b[1];
+const leaseOf = ({ node, until }: Incarnation): RowDeadline => ({ at: until, key: node, kind: 'timer' });
+export const compareIncarnations = (a: IncarnationId, b: IncarnationId): number => a[0] - b[0] || a[1] - b[1];
 
-export function sessionOf(rows: RowReader, node: NodeId): Session | undefined {
-  const row = rows.get(sessions, [node]);
+export function incarnationOf(rows: RowReader, node: NodeId): Incarnation | undefined {
+  const row = rows.get(incarnations, [node]);
   return row && { node, number: row[0], turn: row[1], until: row[2] };
 }
 
-/** Returns the client's session of this turn, which it opens if necessary. Undefined if a later turn has begun. */
-export function enter(turn: Turn, context: RowCommandContext): Session | undefined {
-  const present = sessionOf(context.rows, context.client);
-  const order = present === undefined ? 1 : compareTurns(turn, present.turn);
+/** Returns the client's incarnation of this turn, which it opens if necessary. Undefined if a later turn has begun. */
+export function enter(turn: IncarnationId, context: RowCommandContext): Incarnation | undefined {
+  const present = incarnationOf(context.rows, context.client);
+  const order = present === undefined ? 1 : compareIncarnations(turn, present.turn);
   if (order <= 0) return order === 0 ? present : undefined;
-  if (present !== undefined) endSession(present, false, context);
+  if (present !== undefined) endIncarnation(present, false, context);
   return lease({ node: context.client, number: context.nextToken(), turn, until: 0 }, context);
 }
 
-export function lease(session: Session, context: RowContext): Session {
+export function lease(session: Incarnation, context: RowContext): Incarnation {
   const renewed = { ...session, until: context.time + recordLeaseMs };
   const { node, number, turn, until } = renewed;
   if (session.until > 0) context.unschedule(leaseOf(session));
-  context.rows.put(sessions, [node], [number, turn, until], asHolder(node));
+  context.rows.put(incarnations, [node], [number, turn, until], asHolder(node));
   context.schedule(leaseOf(renewed), asHolder(node));
   return renewed;
 }
 
-export function endSession(session: Session, isClosed: boolean, context: RowContext): void {
+export function endIncarnation(session: Incarnation, isClosed: boolean, context: RowContext): void {
   const { node, number } = session;
   context.unschedule(leaseOf(session));
-  context.rows.delete(sessions, [node]);
+  context.rows.delete(incarnations, [node]);
   context.rows.put(ended, [number], [node, isClosed], asHolder(node));
   sweep(number, context);
 }
 
 /** Handles the end of a lease, or goes on with a sweep. */
 export function onTimer({ key }: RowDeadline, context: RowContext): void {
-  const session = typeof key === 'string' ? sessionOf(context.rows, key as NodeId) : undefined;
-  if (session !== undefined) endSession(session, false, context);
+  const session = typeof key === 'string' ? incarnationOf(context.rows, key as NodeId) : undefined;
+  if (session !== undefined) endIncarnation(session, false, context);
   if (typeof key === 'number') sweep(key, context);
 }
 
@@ -106,7 +108,7 @@ function sweep(session: number, context: RowContext): void {
   else context.schedule({ at: context.time, key: session, kind: 'timer' }, asHolder(node));
 }
 
-/** Returns the hold of an id, even if its session has ended. */
+/** Returns the hold of an id, even if its incarnation has ended. */
 function holdOf(rows: RowReader, id: string): Hold | undefined {
   const row = rows.get(holds, [id]);
   return row && { kind: row[0], node: row[1], session: row[2], token: row[3], losses: row[4], since: row[5] };
@@ -140,8 +142,8 @@ export function forgetOrphan(kind: string, id: string, { rows }: RowContext): vo
   if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
 }
 
-/** Ends a session's hold of an id, or its notice of a deletion. */
-export function letGo({ number, node }: Session, id: string, isUnfinished: boolean, context: RowContext): void {
+/** Ends an incarnation's hold of an id, or its notice of a deletion. */
+export function letGo({ number, node }: Incarnation, id: string, isUnfinished: boolean, context: RowContext): void {
   const { rows } = context;
   rows.delete(withdrawn, [number, id]);
   const hold = holdOf(rows, id);
@@ -165,7 +167,7 @@ export function withdraw(id: string, context: RowContext): boolean {
 export const isWithdrawn = (rows: RowReader, session: number, id: string): boolean =>
   rows.has(withdrawn, [session, id]);
 
-/** Returns some of the deleted records that a session has not released, with their tokens. */
+/** Returns some of the deleted records that an incarnation has not released, with their tokens. */
 export const withdrawnFrom = (rows: RowReader, session: number): (readonly [string, number])[] => [
   ...rows
     .range(withdrawn, [session])

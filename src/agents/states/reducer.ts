@@ -25,10 +25,12 @@ import { type ArchivedSave, type Command, type CommandOf, commands, type Query, 
 import {
   asHolder,
   attempts,
-  compareTurns,
-  endSession,
+  compareIncarnations,
+  endIncarnation,
   enter,
   forgetOrphan,
+  type Incarnation,
+  incarnationOf,
   isWithdrawn,
   lease,
   letGo,
@@ -36,8 +38,6 @@ import {
   onTimer,
   pageOfOrphans,
   putHold,
-  type Session,
-  sessionOf,
   validHoldOf,
   withdraw,
   withdrawnFrom,
@@ -87,12 +87,12 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
       case 'states.clear':
         return clear(command, context);
       case 'states.close': {
-        const session = sessionOf(context.rows, context.client);
-        if (session && compareTurns(session.turn, command.turn) === 0) endSession(session, true, context);
+        const session = incarnationOf(context.rows, context.client);
+        if (session && compareIncarnations(session.turn, command.turn) === 0) endIncarnation(session, true, context);
         return done();
       }
       default:
-        return inSession(command, context);
+        return asIncarnation(command, context);
     }
   }
 
@@ -119,8 +119,8 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
-    const session = sessionOf(context.rows, node);
-    if (session !== undefined && session.turn[0] <= epoch) endSession(session, false, context);
+    const session = incarnationOf(context.rows, node);
+    if (session !== undefined && session.turn[0] <= epoch) endIncarnation(session, false, context);
   }
 
   isBlank(rows: RowReader): boolean {
@@ -152,7 +152,7 @@ function write({ id, token, save }: CommandOf<'write'>, context: RowCommandConte
   const { rows, client } = context;
   const hold = validHoldOf(rows, id);
   if (hold?.token !== token || hold.node !== client) {
-    const isDeleted = isWithdrawn(rows, sessionOf(rows, client)?.number ?? 0, id);
+    const isDeleted = isWithdrawn(rows, incarnationOf(rows, client)?.number ?? 0, id);
     return refused('STALE_TOKEN', { id, token, isDeleted });
   }
   const { kind } = hold;
@@ -167,7 +167,7 @@ function write({ id, token, save }: CommandOf<'write'>, context: RowCommandConte
   return done();
 }
 
-function inSession(command: CommandOf<'attend' | 'take' | 'release'>, context: RowCommandContext): Answer {
+function asIncarnation(command: CommandOf<'attend' | 'take' | 'release'>, context: RowCommandContext): Answer {
   const { rows } = context;
   const session = enter(command.turn, context);
   if (session === undefined) return refused('IDENTITY_IN_USE');
@@ -186,7 +186,7 @@ function inSession(command: CommandOf<'attend' | 'take' | 'release'>, context: R
   return done(number);
 }
 
-function take(command: CommandOf<'take'>, { node, number: session }: Session, context: RowCommandContext): Answer {
+function take(command: CommandOf<'take'>, { node, number: session }: Incarnation, context: RowCommandContext): Answer {
   const { id, of: kind, mode, attempt } = command;
   const { rows } = context;
   let hold = validHoldOf(rows, id);

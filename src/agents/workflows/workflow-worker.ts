@@ -19,7 +19,7 @@ import { type Assignment, OwnedRuns } from './owned-runs.ts';
 import type { RunEnd } from './run-result.ts';
 import { SlowSteps } from './slow-steps.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
-import { leaseMs, WorkerSession } from './worker-session.ts';
+import { leaseMs, WorkerRegistration } from './worker-registration.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
 export interface WorkerParts {
@@ -40,7 +40,7 @@ const leaveMs = 1_000;
 export class WorkflowWorker {
   readonly #parts: WorkerParts;
   readonly #definitions: Definitions;
-  readonly #session: WorkerSession;
+  readonly #registration: WorkerRegistration;
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
@@ -67,12 +67,12 @@ export class WorkflowWorker {
       handOver: (execution, to) => void this.#handOver(execution, to),
     });
     const onFirstWaiter = (): void => {
-      this.#session.withdrawOffers();
+      this.#registration.withdrawOffers();
       loadSharing.wake();
     };
     const watcher = { now: () => tools.clock.now(), onFirstWaiter };
     this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
-    this.#session = new WorkerSession({
+    this.#registration = new WorkerRegistration({
       tools,
       stopping,
       served: () => (this.#isLeaving ? [] : this.#definitions.all),
@@ -89,12 +89,12 @@ export class WorkflowWorker {
   /** Returns the version, and the function that removes the definition. */
   define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
     const [definition, replaced] = this.#definitions.add(name, code, options);
-    this.#announced = this.#session.announce();
+    this.#announced = this.#registration.announce();
     for (const former of replaced) void this.#retire(former);
     let retired: Promise<void> | undefined;
     const dispose = async (): Promise<void> => {
       if (this.#definitions.remove(definition) && !this.#isLeaving) {
-        this.#announced = this.#session.announce();
+        this.#announced = this.#registration.announce();
         retired = Promise.all([this.#announced, this.#retire(definition)]).then(() => undefined);
       }
       await retired;
@@ -114,7 +114,7 @@ export class WorkflowWorker {
     return (answer, trace) => {
       const claimed = parseReply(claimedSchema, answer);
       if (claimed === undefined) return;
-      // The token may be from a session that has ended.
+      // The token may be from a registration that has ended.
       if (owned !== this.#owned) return this.#owned?.look();
       const [version, token, previous, at, mark] = claimed;
       const started: Entry = { kind: 'started', at, node, name: trace, value: input };
@@ -131,13 +131,13 @@ export class WorkflowWorker {
   async stop(): Promise<void> {
     const { tools, stopping } = this.#parts;
     this.#isLeaving = true;
-    if (this.#session.hasBegun) {
-      void this.#session.announce({ timeoutMs: leaveMs });
+    if (this.#registration.hasBegun) {
+      void this.#registration.announce({ timeoutMs: leaveMs });
       await this.#drain();
     }
     stopping.abort(stopped());
-    this.#session.end();
-    if (this.#session.hasBegun) {
+    this.#registration.end();
+    if (this.#registration.hasBegun) {
       // On failure, the lease expires instead.
       await tools.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch((error: unknown) => {
         if (!isExpected(error)) tools.onError(error, 'giving back the runs of workflows');
@@ -211,7 +211,7 @@ export class WorkflowWorker {
       endOf: (run, signal) => this.endOf(run, signal),
       onEnded: () => this.#owned?.forget(execution),
       startChild: (child, signal) => startChild(child, [id, token], signal),
-      agreedNow: () => this.#session.agreedNow(),
+      agreedNow: () => this.#registration.agreedNow(),
     });
     this.#activeRuns.set(execution, { execution, definition, version });
     return execution;

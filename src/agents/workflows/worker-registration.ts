@@ -1,4 +1,4 @@
-/** The lease under which a node executes runs. Each renewal tells the validators what the node defines. */
+/** Registers this node as a worker. Each renewal of its session tells the validators what the node defines. */
 
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ import type { Definition } from './definitions.ts';
 import { firstTurn, forEver, maxNodeName } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
-export interface SessionParts {
+export interface RegistrationParts {
   readonly tools: CoordinationTools;
   readonly stopping: AbortSignal;
   readonly served: () => readonly Definition[];
@@ -28,8 +28,8 @@ export const leaseMs = 10_000;
 /** Delay before a retry after the validators rejected this node's workflows. */
 const refusedMs = 10_000;
 
-export class WorkerSession {
-  readonly #parts: SessionParts;
+export class WorkerRegistration {
+  readonly #parts: RegistrationParts;
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #lease: KeptLease | undefined;
@@ -38,7 +38,7 @@ export class WorkerSession {
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
-  constructor(parts: SessionParts) {
+  constructor(parts: RegistrationParts) {
     this.#parts = parts;
   }
 

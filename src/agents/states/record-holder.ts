@@ -1,4 +1,4 @@
-/** The lease under which a node holds records. It begins with a take, and ends when the node holds nothing. */
+/** One incarnation of this node as a holder of records. It begins with a take, and its session keeps it alive. */
 import * as v from 'valibot';
 import type { AgentId } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
@@ -8,30 +8,30 @@ import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { KeptLease } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Answer } from '../../protocols/coordination/machine/context.ts';
-import { attendedSchema, holderTopic, recordLeaseMs, type Turn, withdrawnSchema } from './commands.ts';
+import { attendedSchema, holderTopic, type IncarnationId, recordLeaseMs, withdrawnSchema } from './commands.ts';
 
 export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'sessions' | 'clock' | 'onError'>;
 
 /** A record that is held, or that is being taken or released. */
-export interface SessionMember {
+export interface HeldMember {
   readonly token: number | undefined;
   lose(reason: LossReason): void;
 }
 
-/** How long closing the session may delay shutdown. After that, the lease frees the records. Milliseconds. */
+/** How long closing the incarnation may delay shutdown. After that, the lease frees the records. Milliseconds. */
 const closeMs = 1_000;
 
-export class RecordSession {
-  readonly turn: Turn;
-  readonly members = new Map<AgentId, SessionMember>();
+export class RecordHolder {
+  readonly turn: IncarnationId;
+  readonly members = new Map<AgentId, HeldMember>();
   readonly #tools: RecordTools;
   readonly #lease: KeptLease;
   readonly #unsubscribe: () => void;
   #number: number | undefined;
   #isOver = false;
 
-  /** The first command that names `turn` opens the session at the validators. It must be sent after this call. */
-  constructor(tools: RecordTools, turn: Turn) {
+  /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
+  constructor(tools: RecordTools, turn: IncarnationId) {
     this.#tools = tools;
     this.turn = turn;
     this.#lease = tools.sessions.keep({
@@ -56,7 +56,7 @@ export class RecordSession {
     return this.#isOver;
   }
 
-  /** Notes the number that the validators have for this turn. Another one than before means that the session had ended. */
+  /** Notes the number that the validators have for this turn. Another one than before means that the incarnation had ended. */
   confirm(number: number): void {
     this.#number ??= number;
     if (number !== this.#number) this.end('expired');
@@ -83,7 +83,7 @@ export class RecordSession {
 
   #renewal(): Sent | undefined {
     if (this.members.size > 0) return { kind: 'states.attend', turn: this.turn };
-    // Without a number, nothing was taken. A session that a late take opens ends with its lease.
+    // Without a number, nothing was taken. An incarnation that a late take opens ends with its lease.
     if (this.#number === undefined) this.end('released');
     else void this.close('released');
     return undefined;
