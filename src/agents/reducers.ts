@@ -2,7 +2,6 @@
 
 import type { Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
-import { withFormatMachine } from '../protocols/coordination/primitives/state-machines/format-machine.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import { SchedulesReducer } from './schedules/reducer.ts';
@@ -13,7 +12,7 @@ import { JournalReducer } from './workflows/journal/reducer.ts';
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
-    ...primitiveReducers({ verify, stateMachines: withFormatMachine(stateMachines) }),
+    ...primitiveReducers({ verify, stateMachines }),
     new JournalReducer(),
     new ArchiveReducer(),
     new SchedulesReducer(),

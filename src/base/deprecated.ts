@@ -1,6 +1,6 @@
 /**
- * Translates deprecated calls into today's, for programs that were written against an earlier release. The folder
- * `deprecated` has their types, and the deprecated exports and commands.
+ * Translates deprecated calls into today's, so that existing programs keep working. The folder `deprecated` has their
+ * types, and the deprecated exports and commands.
  */
 import { type ErrorCode, QuorateError } from './errors.ts';
 

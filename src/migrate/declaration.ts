@@ -5,16 +5,13 @@
  * Every log begins in format 5, whoever founded the group. So a validator with an empty log needs to be told nothing,
  * and any log replays. A new group leaves that format with its first commands, for which its clients wait.
  */
+
 import type { NodeId } from '../base/identity/node-id.ts';
 import { pause } from '../base/runtime/clock.ts';
+import type { CommandClient } from '../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
-import { newestFormat, rowsFormat } from '../protocols/coordination/machine/snapshot.ts';
-import {
-  formatMachine,
-  validatorsBehind,
-  withFormatMachine,
-  withoutAbsent,
-} from '../protocols/coordination/primitives/state-machines/format-machine.ts';
+import { newestFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
 import { declareMachines } from '../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import {
   maxMachines,
@@ -22,6 +19,7 @@ import {
   topicOf,
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { formatMachine, validatorsBehind, withFormatMachine, withoutAbsent } from './format-machine.ts';
 
 /** How long a group without rows waits for a validator to declare, in milliseconds: if it is connected, and if not. */
 const connectedMs = 5_000;
@@ -73,3 +71,7 @@ export async function declareFormats({ tools, machines, isConnected, signal }: D
   await client.until({ topic: topicOf(formatMachine.name), read, signal });
   await declareMachines(tools, all, signal);
 }
+
+/** Returns true if the group takes what a validator says of its disk. In format 6 it takes only a number of bytes. */
+export const takesRoom = (client: CommandClient, options: OrderingOptions): Promise<boolean> =>
+  client.hasFormat(7, options);

@@ -17,7 +17,7 @@ import {
 import { ifThere, unusable } from '../storage/whole-file.ts';
 import type { MachineParts } from './format-1/machine.ts';
 import { UpgradingMachine } from './machine.ts';
-import { loadFormat5 } from './reducers.ts';
+import { loadMigrations } from './reducers.ts';
 
 /**
  * Converts the directory if that release was the last to run there. The caller must hold the lock.
@@ -47,7 +47,7 @@ export async function loadMachine(
   parts: MachineParts,
   met: RulesNotLoadedError | undefined,
 ): Promise<CoordinationMachine> {
-  await loadFormat5();
+  await loadMigrations();
   if (met?.format === 1) return (await import('./format-1/machine.ts')).startMigration(parts);
   return new UpgradingMachine(parts.freshReducers, { tree: parts.tree });
 }
@@ -58,7 +58,7 @@ export async function withMachineForLog<T>(
   replay: (machine: CoordinationMachine) => T,
   storage?: MachineStorage,
 ): Promise<T> {
-  await loadFormat5();
+  await loadMigrations();
   try {
     return replay(new UpgradingMachine(freshReducers, storage));
   } catch (error) {

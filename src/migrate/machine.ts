@@ -5,8 +5,8 @@
 
 import { createReducers } from '../agents/reducers.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { newestFormat } from '../protocols/coordination/machine/formats.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/coordination/machine/machine.ts';
-import { newestFormat } from '../protocols/coordination/machine/snapshot.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import {
   formatMachineName,

@@ -1,4 +1,5 @@
 /** Which reducers each earlier format has, and how their state becomes rows. */
+
 import * as v from 'valibot';
 import type { Value } from '../base/value.ts';
 import { isOnRows, type Reducers, RulesNotLoadedError } from '../protocols/coordination/machine/machine.ts';
@@ -12,6 +13,7 @@ import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
+import { formatMachines } from './format-machine.ts';
 
 /** Returns the reducers that were in memory up to format 6, and are on rows since. */
 const inMemoryUpTo6 = (today: Reducers): AnyReducer[] => [
@@ -26,7 +28,7 @@ const inMemoryUpTo6 = (today: Reducers): AnyReducer[] => [
 let format5: typeof Format5 | undefined;
 
 /** Loads the code of format 5. A simulation does so first, because virtual time would run on meanwhile. */
-export async function loadFormat5(): Promise<void> {
+export async function loadMigrations(): Promise<void> {
   format5 ??= await import('./format-5/reducers.ts');
 }
 
@@ -57,8 +59,11 @@ export const converters: Record<string, Converter> = {
 
 /** Returns the reducers of a format, given fresh ones of today. */
 export function inFormat(format: number, today: Reducers): Reducers {
+  for (const machines of today.filter((reducer) => reducer instanceof StateMachinesReducer)) {
+    machines.define(formatMachines);
+    machines.hasReservedSlots = format >= 7;
+  }
   if (format >= 7) return today;
-  for (const reducer of today) if (reducer instanceof StateMachinesReducer) reducer.hasReservedSlots = false;
   const in6 = replaced(today, inMemoryUpTo6(today));
   if (format === 6) return in6;
   return replaced(in6, inMemoryUpTo5()).flatMap((reducer) => (isOnRows(reducer) ? [] : withoutLaterField(reducer)));

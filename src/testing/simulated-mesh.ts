@@ -11,7 +11,7 @@ import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
-import { loadFormat5 } from '../migrate/reducers.ts';
+import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
 import type { ValidatorFiles } from '../node/files/validator-files.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
@@ -92,7 +92,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. */
 export async function startSimulation(options: ResolvedSimulation): Promise<SimulatedMesh> {
-  await Promise.all([loadCron(), loadProvider(), loadFormat5()]);
+  await Promise.all([loadCron(), loadProvider(), loadMigrations()]);
   const simulation = new Simulation(options);
   try {
     await simulation.start();

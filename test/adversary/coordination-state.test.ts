@@ -4,10 +4,10 @@ import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
 import { createMachine } from '../../src/migrate/machine.ts';
-import { loadFormat5 } from '../../src/migrate/reducers.ts';
+import { loadMigrations } from '../../src/migrate/reducers.ts';
 import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 const client = createIdentity().id;
 /** As long in bytes as 256 characters can be. */

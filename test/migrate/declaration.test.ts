@@ -1,16 +1,17 @@
 /** When a group leaves formats 5 and 6. */
-import { describe, expect, test, vi } from 'vitest';
+import { execFileSync } from 'node:child_process';
+import { describe, expect, test } from 'vitest';
 import { decodeValue, encodeValue } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
-import { loadFormat5 } from '../../src/migrate/reducers.ts';
+import { loadMigrations } from '../../src/migrate/reducers.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type { Member } from '../../src/protocols/membership/membership.ts';
 import { simulateMesh } from '../../src/testing.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 const validators = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const many = Array.from({ length: 64 }, (_, n) =>
@@ -18,7 +19,7 @@ const many = Array.from({ length: 64 }, (_, n) =>
 );
 const released = [['quorate.format', 6]];
 const today = [['quorate.format', 7], ...released];
-const impatient = [['quorate.format.without-absent', 7], ...today];
+const withoutAbsent = [['quorate.format.without-absent', 7], ...today];
 const applications = many.map(({ name }) => [name, 1]);
 
 function group() {
@@ -31,22 +32,25 @@ function group() {
   return { machine, declare };
 }
 
-test('the founding state is the same without the code of format 5, which its snapshots need', async () => {
-  vi.resetModules();
-  const unloaded = (await import('../../src/migrate/machine.ts')).createMachine(() => true, []);
+test('the founding state is the same without the code of format 5, which its snapshots need', () => {
+  // This process has loaded that code.
+  const program = `const { createMachine } = await import('${new URL('../../src/migrate/machine.ts', import.meta.url)}');
+    const machine = createMachine(() => true, []);
+    console.log(Buffer.from(machine.snapshot()).toString('hex'));
+    try { machine.restore(machine.snapshot()); } catch (error) { console.log(error.name); }`;
+  const printed = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
   const founding = group().machine.snapshot();
-  expect(unloaded.snapshot()).toEqual(founding);
-  expect(() => unloaded.restore(founding)).toThrow('format 5, whose rules are not loaded');
+  expect(printed.split('\n')).toEqual([Buffer.from(founding).toString('hex'), 'RulesNotLoadedError', '']);
   group().machine.restore(founding);
 });
 
 describe('a group without rows', () => {
   test('goes on without a validator that has never declared, once a majority says so', () => {
     const { machine, declare } = group();
-    declare(0, impatient);
+    declare(0, withoutAbsent);
     declare(1, today);
     expect(machine.format).toBe(5);
-    declare(1, impatient);
+    declare(1, withoutAbsent);
     expect(machine.format).toBe(7);
     const diverging = (member: Partial<Member>) =>
       validators.filter((id) => wouldDiverge(id, machine, { get: () => member as Member }));
@@ -60,7 +64,7 @@ describe('a group without rows', () => {
   ])('goes no further than format %i with a validator of 40d65591', (format, declared) => {
     const { machine, declare } = group();
     declare(2, declared);
-    for (const at of [0, 1]) declare(at, impatient);
+    for (const at of [0, 1]) declare(at, withoutAbsent);
     expect(machine.format).toBe(format);
   });
 });

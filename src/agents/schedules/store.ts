@@ -120,7 +120,7 @@ export function save(context: RowContext, schedule: Schedule): void {
     remove(context, schedule);
     return;
   }
-  const blocker = context.format >= 7 && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
+  const blocker = context.features.blockers && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
   const isBlocked = blocker !== undefined && time - blocker.at >= maxOverlapMs;
   if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
   dequeue(context, schedule);

@@ -17,8 +17,6 @@ const maxAwaited = 64;
 /** The streams of a process are interrupted when it has sent no command for this long. */
 export const writerLeaseMs = 30_000;
 export const maxGraceMs = 86_400_000;
-/** From this format on, entries have stamps (`offsets.ts`), and a writer says which entry it follows. */
-export const stampsFormat = 7;
 /** Stands for `Infinity` in a retention. */
 export const unlimited = Number.MAX_SAFE_INTEGER;
 
@@ -106,7 +104,7 @@ export type StreamQuery = v.InferOutput<typeof streamQueries>;
 /** Why a part was refused. The other parts of its command count all the same. */
 const problem = v.picklist(['stale', 'replaced', 'interrupted', 'deleted', 'is-topic', 'has-writer', 'readers']);
 export type Problem = v.InferOutput<typeof problem>;
-/** `append`, and from format 7 on `write`, are answered with the offset of their last item. The others get true. */
+/** `append`, and with stamps `write`, are answered with the offset of their last item. The others get true. */
 export const outcomes = v.array(v.union([v.literal(true), problem, v.tuple([id, whole(), stamp])]));
 export type Outcome = true | Problem | Stored;
 export type Stored = [id: string, last: number, stamp?: number | undefined];

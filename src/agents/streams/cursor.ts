@@ -135,7 +135,7 @@ export class Cursor {
     // A reader that came before the stream is owed its beginning.
     if (after < page.removed || (this.wasMissing && after > 0 && after === page.removed)) throw this.#passedBy(page);
     if (after > last) throw rolledBack(this.name, 'ahead');
-    // Earlier releases leave out the stamp, also of an entry that has one.
+    // An offset may lack the stamp, also of an entry that has one.
     const claimed = typeof from === 'string' ? undefined : from.stamp;
     if (claimed !== undefined && claimed !== stamp) throw rolledBack(this.name, 'restored');
     // Behind the end of a stream, the page goes back by one entry. Its stamp is not known, and not needed.

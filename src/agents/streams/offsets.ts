@@ -3,8 +3,8 @@ export interface Offset {
   readonly id: string;
   readonly position: number;
   /**
-   * The time at which the entry was stored. A restored mesh uses positions again, but at later times. Entries from before
-   * format 7 have none, so that their offsets stay the same.
+   * The time at which the entry was stored. A restored mesh uses positions again, but at later times. An entry that
+   * was stored without one never gets one, so that its offset stays the same.
    */
   readonly stamp?: number | undefined;
 }

@@ -18,7 +18,6 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
-import { rowsFormat } from '../../protocols/coordination/machine/snapshot.ts';
 import { holderToken } from '../states/holds.ts';
 import {
   maxStreamReaders,
@@ -28,7 +27,6 @@ import {
   type Problem,
   type StreamCommand,
   type StreamQuery,
-  stampsFormat,
   streamCommands,
   streamQueries,
 } from './commands.ts';
@@ -63,11 +61,6 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
 
   quotaClassOf({ kind }: StreamCommand): QuotaClass {
     return needs[kind] ?? 'end';
-  }
-
-  since(request: StreamCommand | StreamQuery): number {
-    const isNew = 'parts' in request && request.parts.some((part) => 'after' in part || 'stamp' in part);
-    return isNew ? stampsFormat : rowsFormat;
   }
 
   apply(command: StreamCommand, context: RowCommandContext): Answer {

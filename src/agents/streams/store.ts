@@ -3,16 +3,7 @@ import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import {
-  allStreamsTopic,
-  type Batch,
-  type Mark,
-  type Shown,
-  stampOf,
-  stampsFormat,
-  topicOf,
-  type Update,
-} from './commands.ts';
+import { allStreamsTopic, type Batch, type Mark, type Shown, stampOf, topicOf, type Update } from './commands.ts';
 
 export interface Head {
   /** A token. The batches are stored under it, so those of a deleted stream can be removed later. */
@@ -115,8 +106,8 @@ export class Changes {
   }
 
   add(name: string, head: Head, entries: Batch[1], node: NodeId): void {
-    const { rows, time, format } = this.context;
-    const isStamped = format >= stampsFormat;
+    const { rows, time, features } = this.context;
+    const isStamped = features.stamps;
     const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
     this.tell(name, head, batch);
     if (isStamped) head.lastStamp = time;

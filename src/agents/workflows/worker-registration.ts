@@ -11,7 +11,8 @@ import type { KeptLease } from '../../protocols/coordination/client/session.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import type { Definition } from './definitions.ts';
-import { firstTurn, forEver, maxNodeName } from './journal/commands.ts';
+import { forEver, maxNodeName } from './journal/commands.ts';
+import { firstTurn } from './journal/large-runs.ts';
 import { accepted } from './journal/refusals.ts';
 
 export interface RegistrationParts {

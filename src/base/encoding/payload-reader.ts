@@ -47,7 +47,7 @@ export interface Reading {
   /** The value is a user's, and may have extensions. */
   readonly raise?: Raise;
   /**
-   * Also reads the forms that no node writes, such as indefinite lengths. Released nodes refuse them, so this is only
+   * Also reads the forms that no node writes, such as indefinite lengths. Validators must refuse them, so this is only
    * for bytes that are neither agreed on, stored nor passed on.
    */
   readonly anyForm?: boolean;

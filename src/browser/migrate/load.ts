@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { MachineParts } from '../../migrate/format-1/machine.ts';
 import { UpgradingMachine } from '../../migrate/machine.ts';
-import { loadFormat5 } from '../../migrate/reducers.ts';
+import { loadMigrations } from '../../migrate/reducers.ts';
 import type { CoordinationMachine, RulesNotLoadedError } from '../../protocols/coordination/machine/machine.ts';
 
 export const migrateFiles = async (): Promise<void> => undefined;
@@ -14,6 +14,6 @@ export async function loadMachine(
   if (met?.format === 1) {
     throw new QuorateError('VALIDATOR_FAILED', 'The other validators are migrating their state. Reload this page.');
   }
-  await loadFormat5();
+  await loadMigrations();
   return new UpgradingMachine(parts.freshReducers, { tree: parts.tree });
 }

@@ -9,6 +9,7 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { joinedIn } from '../../migrate/joined-folder.ts';
 import { migrateFiles, withMachineForLog } from '../../migrate/load.ts';
 import {
   defineGroup,
@@ -27,7 +28,7 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
-import { hasIdentity, joinedIn, nodesIn } from '../site/site-root.ts';
+import { hasIdentity, nodesIn } from '../site/site-root.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
@@ -197,7 +198,7 @@ async function writeGroup(
   await memory.save(encodeDefinition(definition));
 }
 
-/** Names the nodes close by, also those in `joined` (`site-root.ts`). */
+/** Names the nodes close by, also those in `joined`. */
 async function noNode(dataDir: string): Promise<QuorateError> {
   const roots = [dataDir, dirname(dataDir)].flatMap((root) => [root, joinedIn(root)]);
   // Only a hint: a folder that cannot be read must not hide the error.

@@ -4,7 +4,8 @@ import { createReducers } from '../../agents/reducers.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
-import { declareFormats } from '../../migrate/declaration.ts';
+import { declareFormats, takesRoom } from '../../migrate/declaration.ts';
+import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
@@ -247,6 +248,7 @@ export class FollowedGroup<Custom> {
       }),
       validators: new GroupValidators(ordering, this.#nameOf, ofZone),
       onUsage: usageLogger(options.logger, clock, this.#nameOf),
+      validatorsBehind: (within) => validatorsBehind(this.#tools.client, within),
       status: () => ({
         ...statusOf(ordering, needsValidators),
         awaitsSeat: this.#isCandidate && awaitsPromotion(this.#reconfiguration),
@@ -300,7 +302,8 @@ export class FollowedGroup<Custom> {
     if (chosenBytes === undefined && this.#host.room === undefined) return;
     const room = async () => this.#host.room?.();
     const hasRunOut = (): boolean => isFullDisk(ordering.failure);
-    await declareQuota(this.#tools, { chosenBytes, room, hasRunOut, f: ordering.group?.f ?? 0 }, signal);
+    const source = { chosenBytes, room, hasRunOut, f: ordering.group?.f ?? 0 };
+    await declareQuota(tools, { ...source, takesRoom: (within) => takesRoom(tools.client, within) }, signal);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

@@ -68,7 +68,7 @@ export async function assembleOnSite<Custom>(
   });
   const parts = { ...assembled, discoverable: true };
   if (decides) {
-    lifecycle.add('seat', async () => {
+    lifecycle.add('stepping down', async () => {
       if (await site.isLast()) await parts.stepDown?.();
     });
   }

@@ -5,12 +5,14 @@
  * no file name (`..`, or `CON` on Windows), or if the disk ignores case and another spelling came first. The folder is
  * then `+<name>+<hash>`, which no name can be. What an earlier release has stored under such a name is used in place.
  */
+
 import { createHash } from 'node:crypto';
 import { readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isFileName, type System, systemOf } from '../../base/system.ts';
+import { joinedIn } from '../../migrate/joined-folder.ts';
 import { prepareDataDir } from '../../storage/data-dir.ts';
-import { groupIn, ifPresent, joinedIn, nodesIn, validatorDirIn } from './site-root.ts';
+import { groupIn, ifPresent, nodesIn, validatorDirIn } from './site-root.ts';
 
 const zonesName = 'zones';
 

@@ -13,7 +13,7 @@
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the validator's directory back.
- * - `joined/`: the same layout, from earlier releases (`site-root.ts`).
+ * - `joined/`: the same layout (`migrate/joined-folder.ts`).
  * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
  * other nodes of the mesh.
  * - `starting/`: locked while a node starts, so that only one of several concurrent starts founds the mesh.
@@ -26,12 +26,13 @@ import { ignoring, isSystemError } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
+import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
 import { idOf } from '../../protocols/coordination/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
-import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, validatorDirIn } from './site-root.ts';
+import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from './site-root.ts';
 
 const lockRetryMs = 20;
 /** A start takes less time than this, even on a busy machine, unless its process is suspended. */
@@ -101,7 +102,7 @@ export async function openSite(
   let lock: DataDirLock | undefined;
   try {
     const given = dataDir === undefined ? undefined : resolve(dataDir);
-    const root = await chooseRoot(home, given);
+    const root = await chooseRoot(home, given, { nodesIn, validatorDirIn, groupIdIn });
     const running = join(root, 'running');
     await mkdir(running, { recursive: true, mode: 0o700 });
     const neighbours = await neighboursIn(running, { tidies: true });

@@ -1,6 +1,6 @@
 /** Assembles the listed primitives: their reducers for a machine, and their clients for a node. */
 import type { CoordinationTools } from './client/tools.ts';
-import type { Coordination, OrderingStatus, PrimitiveMethods } from './coordination.ts';
+import type { Coordination, PrimitiveMethods } from './coordination.ts';
 import type { Reducers } from './machine/machine.ts';
 import { OrderedBarriers } from './primitives/barrier/ordered-barriers.ts';
 import type { ZoneParts } from './primitives/barrier/zone-relay.ts';
@@ -8,8 +8,7 @@ import * as list from './primitives/list.ts';
 import { NameClaims } from './primitives/names/name-claims.ts';
 import type { ClientParts, Groups, Primitive, ReducerParts } from './primitives/primitive.ts';
 import { OrderedQuotas, type Quotas } from './primitives/quotas/quotas.ts';
-import { StorageWatch } from './storage/storage-watch.ts';
-import type { StorageUsage } from './storage/usage.ts';
+import { StorageWatch, type StorageWatchParts } from './storage/storage-watch.ts';
 import type { Validators } from './validators.ts';
 
 const primitives: readonly Primitive<object>[] = Object.values(list);
@@ -38,19 +37,14 @@ export interface CoordinationParts {
   stop(): Promise<void>;
 }
 
-interface OfGroup {
+interface OfGroup extends StorageWatchParts {
   readonly zone?: ZoneParts;
   readonly validators: Validators;
-  readonly status: () => OrderingStatus;
-  /** Called with each usage of the storage that this node reads. */
-  readonly onUsage: (usage: StorageUsage) => void;
 }
 
-export function coordinationOver(
-  tools: CoordinationTools,
-  { zone, validators, status, onUsage }: OfGroup,
-): CoordinationParts {
-  const storage = new StorageWatch(tools, status, onUsage);
+export function coordinationOver(tools: CoordinationTools, ofGroup: OfGroup): CoordinationParts {
+  const { zone, validators, status } = ofGroup;
+  const storage = new StorageWatch(tools, ofGroup);
   const instances = new Map<unknown, unknown>();
   const shared: ClientParts['shared'] = (Client) => {
     if (!instances.has(Client)) instances.set(Client, new Client(tools, zone));

@@ -103,7 +103,7 @@ it('gives a node the same directory, whichever machines its bootstrap list names
   const first = await start('app');
   await first.close();
   const guest = await start('app', undefined, [], true);
-  expect(guest).toMatchObject({ dataDir: first.dataDir, seat: first.dataDir, hasGuest: false });
+  expect(guest).toMatchObject({ dataDir: first.dataDir, validatorDir: first.dataDir, hasGuest: false });
   expect((await start('app')).hasGuest).toBe(true);
 });
 
@@ -119,7 +119,7 @@ describe('the directory `joined` of earlier releases', () => {
 
   it.each([true, false])('is used where it is (guest: %s)', async (isGuest) => {
     const dataDir = await leave('app/joined');
-    expect(await start('app', undefined, [], isGuest)).toMatchObject({ dataDir, seat: dataDir });
+    expect(await start('app', undefined, [], isGuest)).toMatchObject({ dataDir, validatorDir: dataDir });
   });
 
   it('is not chosen over another set of data, unless the user says so', async () => {
@@ -190,5 +190,5 @@ it('gives a kept seat in `joined` back to its node', async () => {
   while (!(await Promise.race([again, second.isWanted()])));
   await validator.release();
   await kept.release();
-  expect(await again).toMatchObject({ dataDir: first, seat: first });
+  expect(await again).toMatchObject({ dataDir: first, validatorDir: first });
 });

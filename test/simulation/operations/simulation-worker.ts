@@ -25,7 +25,7 @@ substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machin
 await import('../../../src/node/site/on-site.ts');
 // The sources of another commit may lack it.
 await import('../../../src/migrate/reducers.ts').then(
-  ({ loadFormat5 }) => loadFormat5?.(),
+  ({ loadMigrations }) => loadMigrations?.(),
   (error) => {
     if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
   },

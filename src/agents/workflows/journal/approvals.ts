@@ -22,7 +22,7 @@ export function approve({ rows, time }: Change, run: Run, { name, node, value }:
   const index = indexes[0] ?? indexIn(name);
   if (index === undefined) return refused('NOT_FOUND', { id, name, open: pendingApprovals(rows, run) });
   if (indexes.length > 0 && rows.get(asked, [number, part.asked, label]) !== index) {
-    // Clients of format 5 show `open`, and can pass one of these ids as a name.
+    // A client can pass one of these ids as a name.
     return refused('NOT_FOUND', { id, name, reason: 'asked-again', open: indexes.map((at) => waitIdOf(run, at)) });
   }
   const isOpen = indexes.length > 0 || (name === waitIdOf(run, index) && rows.has(waits, [number, part.wait, index]));

@@ -2,18 +2,20 @@
  * The leases of the nodes that execute runs. A node that comes takes the runs that waited for it, and the runs of one
  * that goes are reassigned. Both happen in portions. Until its turn comes, a run keeps its former owner and token.
  */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import type { JournalCommand, Serves } from './commands.ts';
+import { takesLarge } from './large-runs.ts';
 import { assign, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Run } from './run.ts';
 import { offerSlots } from './sharing.ts';
 import { free, owned } from './tables.ts';
-import { asWorker, takesLarge, type Worker } from './workers.ts';
+import { asWorker, type Worker } from './workers.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
 type Purpose = 'lease' | 'takes' | Loss;

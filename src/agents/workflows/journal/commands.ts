@@ -1,7 +1,6 @@
 /** Commands, queries and replies of the workflow journal. */
 
 import * as v from 'valibot';
-import { isExtended } from '../../../base/encoding/extensions.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { maxNameLength, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
@@ -22,11 +21,6 @@ const maxBatchEntries = 128;
 export const maxWaitsShown = 16;
 /** The most events that a run can pass on unread when it continues as new. */
 export const maxUnread = 128;
-/**
- * Nodes of this release number their sessions from here. That tells the validators that a node can execute large
- * runs with its first command, which must also be valid in format 5.
- */
-export const firstTurn = 2 ** 32;
 /** The retention that never ends. */
 export const forEver = Number.MAX_SAFE_INTEGER;
 
@@ -332,7 +326,3 @@ export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */
 export const runTopic = (id: string): string => `journal/run/${id}`;
-
-/** Reports whether a node that knows only format 5 cannot read a value. */
-export const isBeyondFormat5 = (value: Uint8Array | undefined): boolean =>
-  value !== undefined && (isLargeValue(value) || isExtended(value));

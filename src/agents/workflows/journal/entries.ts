@@ -1,16 +1,16 @@
 /** The entries of a run, and the rows that follow from them: which calls have ended, wait, or are undone. */
+
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { type Entry, isBeyondFormat5, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
+import { type Entry, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
+import { makesLarge } from './large-runs.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
 
 /** Values up to this size stay in their entry, and in an outline. A row of their own would take more space. */
 const maxShortBytes = 64;
-/** The most calls that a node can replay which knows only format 5. */
-const maxFormerCalls = 10_000;
 
 export const isShort = (value: Uint8Array): boolean => value.length <= maxShortBytes && !isLargeValue(value);
 
@@ -33,7 +33,7 @@ export function add(rows: Rows, run: Run, entry: WholeEntry): void {
     return;
   }
   run.lastAt = at;
-  run.isLarge ||= isBeyondFormat5(value) || (call ?? 0) >= maxFormerCalls;
+  run.isLarge ||= makesLarge(value, call);
   if (call === undefined) applyControl(run, entry, index);
   else if (kind === 'done' || kind === 'failed') settle(rows, run, call, node);
   else if (kind === 'waits') {

@@ -174,7 +174,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
       listed.push(first);
       room -= encodeValue(first).length;
     }
-    // Only nodes of this release own such a run.
+    // Only nodes that take large runs own such a run.
     if (isMarked) listed.splice(5, 1, listed[5], number);
     runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };

@@ -11,10 +11,7 @@ export const isApproval = (label: string): boolean => label.startsWith(approvalP
 /** The size of the filter of the names that a run has asked. An error only means that an answer needs the id. */
 const blocks = 16;
 
-/**
- * Returns the id of the wait at this index of the journal. A client of a group in format 5 derives the same, so ids
- * outlast the upgrade.
- */
+/** Returns the id of the wait at this index of the journal. Users keep these ids, so they must never change. */
 export function waitIdOf(run: Pick<Run, 'id' | 'startedAt'> & Partial<Run>, index: number): string {
   const unique = `${run.startedAt} ${run.isReused ? run.number : 0} ${index} ${run.id}`;
   return `q${index}-${createHash('sha256').update(unique).digest('hex').slice(0, 12)}`;

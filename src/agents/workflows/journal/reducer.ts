@@ -29,7 +29,6 @@ import { Change } from './change.ts';
 import {
   alwaysFits,
   entryOf,
-  isBeyondFormat5,
   type JournalCommand,
   type JournalQuery,
   journalCommands,
@@ -40,6 +39,7 @@ import {
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { add, isStale } from './entries.ts';
+import { makesLarge, takesLarge } from './large-runs.ts';
 import { assign, end, handOver, release } from './owners.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
@@ -49,7 +49,6 @@ import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start } from './starts.ts';
 import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
-import { takesLarge } from './workers.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -197,7 +196,7 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
     if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
     buffer(rows, run, sent);
   }
-  if (isBeyondFormat5(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
+  if (makesLarge(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
   return announce(change, run);
 }
 

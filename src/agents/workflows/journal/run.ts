@@ -38,7 +38,7 @@ export interface Run {
   /** How many signals were ever buffered. */
   signalled: number;
   isPaused: boolean;
-  /** Nodes that know only format 5 cannot execute the run: for its values, its length, or its keys. */
+  /** Not every node can execute the run (`large-runs.ts`): for its values, its length, or its keys. */
   isLarge: boolean;
   /** The index of the `refused` entry, while the run is stuck. */
   refusal: number | undefined;

@@ -2,8 +2,8 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
 import type { Change } from './change.ts';
-import { isBeyondFormat5 } from './commands.ts';
 import { add, entryAt } from './entries.ts';
+import { makesLarge } from './large-runs.ts';
 import { mailboxOf, payerOf, type Run } from './run.ts';
 import { labels, mail, part, senders, signals } from './tables.ts';
 
@@ -31,7 +31,7 @@ export function buffer(rows: Rows, run: Run, signal: Signal): void {
 
 function store(rows: Rows, run: Run, { name, node, value }: Signal, turn: number): void {
   rows.put(signals, [mailboxOf(run), mail.signal, name, turn], [node, value], payerOf(run, node));
-  run.isLarge ||= isBeyondFormat5(value);
+  run.isLarge ||= makesLarge(value);
   count(rows, run, node, 1);
 }
 

@@ -44,7 +44,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
       return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
     }
     const isOwn = parent !== undefined && known.parent === parent.number;
-    // An owner of an earlier release may have started it.
+    // It may have been started without `undoable`.
     if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
     // The answer to the first claim may have been lost.
     if (claimant !== undefined && known.owner === claimant) change.context.emit(nodeTopic(claimant), id);
@@ -104,7 +104,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   const node = former.owner as NodeId;
   const first = entryAt(rows, former, 0);
   const run = newRun({ ...former, number: context.nextToken() });
-  // A node that knows only format 5 would repeat the keys.
+  // A node that takes no large runs would repeat the keys.
   Object.assign(run, { isGenerated, isUndoable, isReused: true, isLarge: true, continued: former.continued + 1 });
   run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
   run.rerunOf = former.rerunOf;

@@ -1,7 +1,9 @@
 /** The nodes that execute runs, as one command or deadline sees them: what they serve, and which one gets a run. */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { firstTurn, type Serves } from './commands.ts';
+import type { Serves } from './commands.ts';
+import { takesLarge } from './large-runs.ts';
 import type { Run } from './run.ts';
 import { isSame } from './runs.ts';
 import { type Offer, offers, served, spare, workers } from './tables.ts';
@@ -31,9 +33,6 @@ export function readWorker(rows: RowReader, node: NodeId): Worker | undefined {
   const [epoch, turn, floor, name, until, load, latest] = stored;
   return { node, epoch, turn, floor, name, until, load, latest };
 }
-
-/** Returns whether a node knows format 6. */
-export const takesLarge = (worker: Worker | undefined): boolean => (worker?.turn ?? 0) >= firstTurn;
 
 /** Returns the payer of a node's rows that belong to no single workflow. */
 export const asWorker = (node: NodeId): Payer => ({ node, name: '' });

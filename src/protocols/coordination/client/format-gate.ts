@@ -8,7 +8,7 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
-import { newestFormat, rowsFormat } from '../machine/snapshot.ts';
+import { newestFormat, rowsFormat } from '../machine/formats.ts';
 import type { OrderingOptions, ReadOptions, Sent } from './ordering.ts';
 
 /** Calls whose time ends within one such span share their reads, in milliseconds. */

@@ -5,14 +5,16 @@
  * detaches the holding, and it expires. On a bad link an answer may take most of the lease and still be useful. So each
  * round waits until its answer would be too late, and further rounds begin meanwhile.
  */
+
 import * as v from 'valibot';
 import { encodePayload } from '../../../base/encoding/payload.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import type { Answer } from '../machine/context.ts';
+import { sessionsFormat } from '../machine/formats.ts';
 import { maxCommandBytes } from '../machine/limits.ts';
-import { maxChanges, maxEnded, sessionsFormat } from '../machine/sessions.ts';
+import { maxChanges, maxEnded } from '../machine/sessions.ts';
 import { answerIn, parseReply, unwrap } from './answers.ts';
 import { type CommandClient, isRetryable } from './client.ts';
 import { type Lease, type LossReason, leaseFromNow, leftOf, lossReasonOf } from './lease.ts';

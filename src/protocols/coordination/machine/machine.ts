@@ -17,6 +17,7 @@ import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, done, refused } from './context.ts';
+import { formatOf, isKnownIn, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
@@ -27,11 +28,12 @@ import { noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { type RenewSession, renewSession } from './sessions.ts';
 import { node, schemaFor, whole } from './shapes.ts';
-import { memoryFormat, newestFormat, readSnapshot, rowsFormat } from './snapshot.ts';
+import { readSnapshot } from './snapshot.ts';
 import type { MachineValues } from './value-counts.ts';
 
+export { RulesNotLoadedError } from './formats.ts';
 export type { MachineEvent } from './sequencer.ts';
-export { RulesNotLoadedError, rowsRootOf } from './snapshot.ts';
+export { rowsRootOf } from './snapshot.ts';
 
 export type Reducers = readonly (AnyReducer | AnyRowReducer)[];
 
@@ -94,7 +96,7 @@ export class CoordinationMachine implements Application {
   }
 
   get format(): number {
-    return this.#rows.isUsed ? this.#rows.format : memoryFormat;
+    return formatOf(this.hasRows, this.#rows.format);
   }
 
   get hasRows(): boolean {
@@ -186,7 +188,7 @@ export class CoordinationMachine implements Application {
   restore(snapshot: Uint8Array): void {
     const state = readSnapshot(snapshot);
     const reducers = this.reducersFor(state.format);
-    if (state.format >= rowsFormat && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
+    if (needsRows(state.format) && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
     const { time, token, revision } = state;
     Object.assign(this.#sequencer, { time, token, revision });
     // The owner of the machine notifies subscribers of the gap.
@@ -237,7 +239,7 @@ export class CoordinationMachine implements Application {
   }
 
   #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {
-    return isOnRows(reducer) && (reducer.since?.(request) ?? rowsFormat) > this.format;
+    return isOnRows(reducer) && !isKnownIn(this.format, request);
   }
 
   #lose(value: Value, client: NodeId): Answer {

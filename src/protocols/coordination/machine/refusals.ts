@@ -30,7 +30,7 @@ export type CommonLimit = 'storage';
 
 export type CommonReason = keyof typeof commonReasons;
 
-/** An unknown code is shown as it is. So is the sentence in a reply that was stored in format 4. */
+/** An unknown code is shown as it is. So is a sentence, which a stored reply may have in place of a code. */
 function worded(texts: Texts, code: string, data: ErrorData): string {
   const text = (Object.hasOwn(texts, code) ? texts[code] : undefined) ?? code;
   return typeof text === 'string' ? text : text(data);

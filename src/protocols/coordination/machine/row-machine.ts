@@ -6,6 +6,7 @@ import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { bytesOfNode } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
+import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
 import { RowDeadlines } from './row-deadlines.ts';
 import type { AnyRowReducer, RowCommandContext, RowContext } from './row-reducer.ts';
@@ -48,7 +49,7 @@ export class RowMachine {
     this.#deadlines = new RowDeadlines(this.store.reader);
   }
 
-  /** Without reducers, it answers nothing, as in format 5. */
+  /** Without reducers, it answers nothing. */
   use(reducers: readonly AnyRowReducer[]): void {
     this.reducers = reducers;
     const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
@@ -211,7 +212,7 @@ export class RowMachine {
     const context = {
       time,
       validators,
-      format: this.format,
+      features: featuresOf(this.format),
       worked,
       nextToken,
       emit,
@@ -231,7 +232,7 @@ export class RowMachine {
     return {
       ...this.#sequencer.context(),
       rows,
-      format: this.format,
+      features: featuresOf(this.format),
       schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
       unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
     };

@@ -1,8 +1,10 @@
 /** A part of the coordination machine whose state is rows. */
+
 import type * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer, Context } from './context.ts';
+import type { Features } from './formats.ts';
 import type { Payer, RowReader, Rows } from './rows.ts';
 
 /**
@@ -27,8 +29,8 @@ export interface RowDeadline {
 
 export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
   readonly rows: Rows;
-  /** The format of the agreed state. A rule that a released format lacks may apply only in a later one. */
-  readonly format: number;
+  /** A rule that changes the results of released commands must be one of these. */
+  readonly features: Features;
   /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
   schedule(deadline: RowDeadline, payer: Payer): void;
   unschedule(deadline: RowDeadline): void;
@@ -64,11 +66,9 @@ export interface Leases<Command> {
 export interface RowReducer<Command extends { kind: string } = never, Query extends { kind: string } = never> {
   /** Routes commands and queries, whose kinds are `<name>.<verb>`. */
   readonly name: string;
-  /** A command or query of another shape is answered with `INVALID_ARGUMENT`. */
+  /** A request of another shape is answered with `INVALID_ARGUMENT`. A new one also needs a line in `formats.ts`. */
   readonly commands: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
-  /** Returns the first format that knows this request with all its fields. Earlier ones refuse it as malformed. */
-  since?(request: Command | Query): number;
   /** The kind of the command that renews a lease here. A session may carry it (`sessions.ts`). */
   readonly renewal?: Command['kind'];
   /** Lets sessions attach the holdings, where a process may have many. */

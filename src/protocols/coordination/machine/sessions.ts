@@ -25,7 +25,6 @@ import type {
 import { type Payer, type RowReader, table } from './rows.ts';
 import { whole } from './shapes.ts';
 
-export const sessionsFormat = 7;
 /** The end of a lease that is attached to a session: a time that never comes. */
 export const onSession = 8e15;
 /** The most holdings that one command attaches, or detaches. Each takes about ten rows. */
@@ -104,10 +103,6 @@ export class SessionsReducer implements RowReducer<RenewSession> {
 
   constructor(reducerOf: ReducerOf) {
     this.#reducerOf = reducerOf;
-  }
-
-  since(): number {
-    return sessionsFormat;
   }
 
   quotaClassOf({ attach }: RenewSession): QuotaClass {

@@ -106,5 +106,5 @@ export function decodedAs<S extends v.GenericSchema>(
   return parsed.success ? parsed.output : undefined;
 }
 
-/** Like `decodedAs`, for a peer's frame. Not for reducers: it also reads forms of CBOR that released nodes refuse. */
+/** Like `decodedAs`, for a peer's frame. Not for reducers: it also reads forms of CBOR that all validators must refuse. */
 export const frameAs: typeof decodedAs = (schema, frame, most) => decodedAs(schema, frame, most, decodeAnyForm);

@@ -8,7 +8,6 @@ import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
-import { rowsFormat } from './snapshot.ts';
 
 /** A validator says how much its disk can hold. It repeats that when the validators change. */
 const commands = v.strictObject({
@@ -17,12 +16,10 @@ const commands = v.strictObject({
   /** Without it, the quota counts as chosen. */
   room: v.optional(v.strictObject({ isMeasured: v.boolean(), isFull: v.boolean(), f: whole() })),
 });
-/** The first format that knows `room`. */
-export const roomFormat = 7;
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('storage.usage') }),
-  /** Has an empty answer. Formats before `format` refuse it. Without that field, only format 5 does. */
-  v.strictObject({ kind: v.literal('storage.ready'), format: v.optional(whole(rowsFormat + 1)) }),
+  /** Has an empty answer. It is refused until the group has rows, or has reached `format` (`formats.ts`). */
+  v.strictObject({ kind: v.literal('storage.ready'), format: v.optional(whole()) }),
 ]);
 type Command = v.InferOutput<typeof commands>;
 type Query = v.InferOutput<typeof queries>;
@@ -39,7 +36,7 @@ export const usageSchema = v.object({
   refusedAt: v.number(),
   /** The bytes that were in use at that refusal. */
   refusedWith: whole(),
-  /** The largest first. The node '' stands for maps that an earlier release wrote. */
+  /** The largest first. The node '' stands for entries of maps whose writer is unknown. */
   byNode: v.array(v.tuple([knownNode, whole()])),
   /** [reducer, queue or workflow or map, bytes], the largest first. A sum may leave out nodes that hold little of it. */
   byName: v.array(v.tuple([v.string(), v.string(), whole()])),
@@ -71,11 +68,6 @@ export class StorageReducer implements RowReducer<Command, Query> {
 
   constructor(totals: Totals) {
     this.#totals = totals;
-  }
-
-  since(request: Command | Query): number {
-    if (request.kind === 'storage.quota' && request.room !== undefined) return roomFormat;
-    return (request.kind === 'storage.ready' && request.format) || rowsFormat;
   }
 
   quotaClassOf(): QuotaClass {

@@ -1,10 +1,12 @@
 /** A validator tells its group how much it can store: what its options say, or else what its disk and memory allow. */
+
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { parseReply, unwrap } from '../client/answers.ts';
+import type { OrderingOptions } from '../client/ordering.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import { leastQuotaBytes, mostQuotaBytes, reserveShare } from '../machine/quota.ts';
-import { roomFormat, usageSchema } from '../machine/storage-reducer.ts';
+import { usageSchema } from '../machine/storage-reducer.ts';
 
 /** How many bytes of files or memory a counted byte may take: pages are half full at worst. */
 export const overhead = 2;
@@ -36,6 +38,8 @@ export interface QuotaSource {
   /** True while a full disk keeps the validator from running. A user's disk quota shows only in this way. */
   readonly hasRunOut: () => boolean;
   readonly f: number;
+  /** Returns true if the group takes a declaration with `room`. */
+  readonly takesRoom: (options: OrderingOptions) => Promise<boolean>;
 }
 
 const noRoom: Room = { freeDiskBytes: 0, memoryBytes: Number.POSITIVE_INFINITY };
@@ -59,8 +63,8 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     const isFull = room !== undefined && room.freeDiskBytes < fullBytes;
     // The first read waits until the group has a quota.
     if (last.bytes === 0) await readUsage();
-    const knowsRoom = await client.retry((within) => client.hasFormat(roomFormat, within), persistence);
-    // In format 6 the smallest quota counts, also that of a validator which has stopped.
+    const knowsRoom = await client.retry(source.takesRoom, persistence);
+    // Without `room` the smallest quota counts, also that of a validator which has stopped.
     if (hasRunOut && !knowsRoom) return;
     const isSame = isFull === last.isFull && knowsRoom === last.knowsRoom;
     if (isSame && Math.abs(guess - last.bytes) < last.bytes * worthDeclaring) return;

@@ -18,8 +18,7 @@ import type { CoordinationTools } from '../client/tools.ts';
 import type { OrderingStatus } from '../coordination.ts';
 import { commonShare, warningShare } from '../machine/quota.ts';
 import { type Usage, usageSchema, usageTopic } from '../machine/storage-reducer.ts';
-import { formatMachine, validatorsBehind } from '../primitives/state-machines/format-machine.ts';
-import { topicOf } from '../primitives/state-machines/reducer.ts';
+import { formatMachineName, topicOf } from '../primitives/state-machines/reducer.ts';
 import type { StorageUsage, StorageUser } from './usage.ts';
 
 /** The least time between two reads that no event has asked for, in milliseconds. */
@@ -71,10 +70,17 @@ function describeUsage(usage: Usage, now: number): StorageUsage {
   };
 }
 
+export interface StorageWatchParts {
+  readonly status: () => OrderingStatus;
+  /** Called with each usage of the storage that this node reads. */
+  readonly onUsage: (usage: StorageUsage) => void;
+  /** Returns the validators whose upgrade the group waits for, if it does. A single process has none. */
+  readonly validatorsBehind?: (options: OrderingOptions) => Promise<readonly NodeId[] | undefined>;
+}
+
 export class StorageWatch {
   readonly #tools: CoordinationTools;
-  readonly #status: () => OrderingStatus;
-  readonly #onUsage: (usage: StorageUsage) => void;
+  readonly #parts: StorageWatchParts;
   readonly #alarm: Alarm;
   /** Enough for one way through all the twentieths. */
   readonly #reads: Allowance;
@@ -89,10 +95,9 @@ export class StorageWatch {
   /** What `look` saw when it last asked for a read, and when. */
   #seen = { work: '', at: Number.NEGATIVE_INFINITY };
 
-  constructor(tools: CoordinationTools, status: () => OrderingStatus, onUsage: (usage: StorageUsage) => void) {
+  constructor(tools: CoordinationTools, parts: StorageWatchParts) {
     this.#tools = tools;
-    this.#status = status;
-    this.#onUsage = onUsage;
+    this.#parts = parts;
     this.#alarm = new Alarm(tools.clock, () => this.#readSoon());
     this.#reads = new Allowance(tools.clock, 1, 32);
     // A node that writes knows of a full store at the first look at its health.
@@ -118,7 +123,7 @@ export class StorageWatch {
   /** Reads the usage again if it may have changed. The health checks call it every second. */
   look(): void {
     const now = this.#tools.clock.now();
-    const { group, present, replica } = this.#status();
+    const { group, present, replica } = this.#parts.status();
     const work = `${group} ${present} ${this.#commands} ${replica?.executed}`;
     this.#isWatched = true;
     // No event tells that one more validator has declared its format.
@@ -139,14 +144,14 @@ export class StorageWatch {
 
   /** A node that has no use for validators must not look for them, and a read without a quorum would only wait. */
   get #canRead(): boolean {
-    const { present, quorum } = this.#status();
+    const { present, quorum } = this.#parts.status();
     return !this.#isStopped && quorum > 0 && present.length >= quorum;
   }
 
   #follow(): void {
     if (this.#unsubscribe !== undefined || !this.#canRead) return;
     const read = (): void => this.#readSoon();
-    this.#unsubscribe = [usageTopic, topicOf(formatMachine.name)].map((topic) =>
+    this.#unsubscribe = [usageTopic, topicOf(formatMachineName)].map((topic) =>
       this.#tools.client.subscribe(topic, { onEvent: read, onGap: read }),
     );
     read();
@@ -176,7 +181,7 @@ export class StorageWatch {
   async #readUsage(within: OrderingOptions, withValidators: boolean): Promise<StorageUsage> {
     const { client, clock } = this.#tools;
     const readValidators = async (): Promise<void> => {
-      if (withValidators) this.#notUpgraded = await validatorsBehind(client, within);
+      if (withValidators) this.#notUpgraded = await this.#parts.validatorsBehind?.(within);
     };
     const answer = await client.query({ kind: 'storage.usage' }, within).catch(async (error: unknown) => {
       if (isNotConverted(error)) await readValidators();
@@ -185,7 +190,7 @@ export class StorageWatch {
     this.#usage = parseReply(usageSchema, unwrap(answer));
     await readValidators();
     const usage = describeUsage(this.#usage, clock.wallNow());
-    this.#onUsage(usage);
+    this.#parts.onUsage(usage);
     return usage;
   }
 }

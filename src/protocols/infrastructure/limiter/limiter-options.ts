@@ -50,7 +50,7 @@ export function limiterTerms(options: RateLimiterOptions) {
     ...terms
   } = checkOptions('rate limiter', schema, options, problemsBetween);
   const rate = requestsPerSecond ?? maxRate;
-  // UTC needs nothing that earlier validators lack.
+  // The validators compute the periods of UTC themselves.
   const timeZone = zone === undefined || knownZone(zone) === 'UTC' ? undefined : zone;
   return { ...terms, timeZone, hasRate: requestsPerSecond !== undefined, rate, burst: burst ?? usualBurst(rate) };
 }

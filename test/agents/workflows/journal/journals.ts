@@ -1,19 +1,19 @@
 /** A machine with only the journal, and four nodes that talk to it. */
 
 import { expect } from 'vitest';
-import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
+import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { JournalReducer as FormerReducer } from '../../../../src/migrate/format-5/journal/reducer.ts';
-import { converters, loadFormat5 } from '../../../../src/migrate/reducers.ts';
+import { converters, loadMigrations } from '../../../../src/migrate/reducers.ts';
+import { newestFormat } from '../../../../src/protocols/coordination/machine/formats.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
-import { newestFormat } from '../../../../src/protocols/coordination/machine/snapshot.ts';
 import type { Usage } from '../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 export const nodes = ['one', 'two', 'three', 'four'] as unknown as readonly NodeId[];
 export const hour = 3_600_000;

@@ -1,6 +1,6 @@
 /** What follows from a run: its notes, the run that continues or repeats it, its undoing, and the next use of its id. */
 import { describe, expect, it } from 'vitest';
-import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
+import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { day, FormerMachine, hour, Journals, nodes } from './journals.ts';

@@ -1,7 +1,7 @@
 /** Whatever nodes say in whatever order: one owner for each run, one outcome for each call, and the same after a restart. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
+import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { runs } from '../../../simulation/seeds.ts';

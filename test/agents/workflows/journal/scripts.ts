@@ -1,6 +1,6 @@
 /** Random sequences of what nodes may say to the journal. */
 import fc from 'fast-check';
-import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
+import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { type Journals, nodes } from './journals.ts';

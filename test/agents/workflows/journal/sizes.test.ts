@@ -1,6 +1,6 @@
 /** Many runs and long runs: each command, query and deadline stays small, and what is left for later is not seen. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
+import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';

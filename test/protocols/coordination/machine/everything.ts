@@ -8,7 +8,7 @@ import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { loadFormat5 } from '../../../../src/migrate/reducers.ts';
+import { loadMigrations } from '../../../../src/migrate/reducers.ts';
 import {
   CoordinationMachine,
   type MachineEvent,
@@ -25,7 +25,7 @@ import {
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 import { anyValue, oddTexts } from '../../../values.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 const nodes: readonly NodeId[] = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 

@@ -6,13 +6,13 @@ import { decodePayload, encodePayload } from '../../../../src/base/encoding/payl
 import type { Value } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/migrate/format-5/maps.ts';
 import { createMachine } from '../../../../src/migrate/machine.ts';
-import { loadFormat5 } from '../../../../src/migrate/reducers.ts';
+import { loadMigrations } from '../../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import { defaultParameters } from '../../../../src/protocols/pbft/group.ts';
 import { Replica } from './everything.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 /** `[value]`, or the code and data of a refusal. */
 function ask(replica: Replica, command: Value, afterMs = 0, client = 0): readonly Value[] {

@@ -5,7 +5,7 @@ import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { createMachine } from '../../../../src/migrate/machine.ts';
-import { loadFormat5 } from '../../../../src/migrate/reducers.ts';
+import { loadMigrations } from '../../../../src/migrate/reducers.ts';
 import {
   CoordinationMachine,
   orderedRead,
@@ -14,7 +14,7 @@ import {
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 import { allReducers } from './everything.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 const clients = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const fresh = (): CoordinationMachine => createMachine(() => true, []);

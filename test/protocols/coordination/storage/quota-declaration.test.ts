@@ -11,7 +11,11 @@ it('is declared at once, again when the free space has changed much, and not whi
   let freeDiskBytes: number | undefined = 30e9;
   const room = async () => (freeDiskBytes ? { freeDiskBytes, memoryBytes: Number.POSITIVE_INFINITY } : undefined);
   const over = new AbortController();
-  const declaring = declareQuota(tools, { chosenBytes: undefined, room, hasRunOut: () => false, f: 0 }, over.signal);
+  const declaring = declareQuota(
+    tools,
+    { chosenBytes: undefined, room, hasRunOut: () => false, f: 0, takesRoom: async () => true },
+    over.signal,
+  );
   const after = async (free: number | undefined) => {
     freeDiskBytes = free;
     await clock.advance(300_000);

@@ -3,7 +3,7 @@ import { substitute } from './hooks.ts';
 import { current } from './running.ts';
 
 const exchange = await import('../../../../src/p2p/chunks/chunk-exchange.ts');
-const format = await import('../../../../src/protocols/coordination/primitives/state-machines/format-machine.ts');
+const format = await import('../../../../src/migrate/format-machine.ts');
 
 function served(chunk: Uint8Array | undefined): Uint8Array | undefined {
   const { lies, world } = current().machine;
@@ -25,7 +25,7 @@ substitute('src/p2p/chunks/chunk-exchange.ts', {
   },
 });
 
-substitute('src/protocols/coordination/primitives/state-machines/format-machine.ts', {
+substitute('src/migrate/format-machine.ts', {
   ...format,
   withFormatMachine: (machines: Parameters<typeof format.withFormatMachine>[0]) =>
     format.withFormatMachine(machines).filter((one) => !current().machine.isOld || one !== format.formatMachine),

@@ -8,8 +8,8 @@ import { type Clock, pause } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import { reach } from '../../../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../../../p2p/network.ts';
+import { canValidate, newestFormat } from '../../machine/formats.ts';
 import { frameAs, whole } from '../../machine/shapes.ts';
-import { newestFormat, rowsFormat } from '../../machine/snapshot.ts';
 
 const readinessProtocol = '/quorate/readiness/1';
 const maxFrameBytes = 8_192;
@@ -77,7 +77,7 @@ export class ReadinessExchange {
       channel.send(encodePayload(asked, maxFrameBytes));
       const given = await untilAborted(arrived.promise, signal);
       if (given === undefined) return 'absent';
-      return (given.format ?? rowsFormat) < (asked.format ?? rowsFormat) ? 'old' : given;
+      return canValidate(given.format, asked.format) ? given : 'old';
     } catch (error) {
       if (!signal.aborted && !this.#stopping.signal.aborted && !isQuorateError(error))
         this.#parts.onError(error, 'asking a node what it has copied');

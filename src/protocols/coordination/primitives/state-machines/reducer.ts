@@ -24,7 +24,7 @@ import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
 /** The most machines per group, and the most definitions per validator. */
 export const maxMachines = 64;
-/** Reserved: see `format-machine.ts`. */
+/** Reserved: see `migrate/format-machine.ts`. */
 export const formatMachineName = 'quorate.format';
 /** Only ever declared: it has no code, and never becomes active. */
 export const withoutAbsentName = `${formatMachineName}.without-absent`;
@@ -80,11 +80,16 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
 
   /** Throws `INVALID_OPTIONS` for one definition given twice, or too many. */
   constructor(definitions: readonly AnyStateMachine[]) {
-    for (const definition of definitions) this.#definitions.set(idOf(definition.name, definition.version), definition);
-    const given = definitions.filter((one) => one.name !== formatMachineName).map((one) => idOf(one.name, one.version));
-    if (this.#definitions.size !== definitions.length || given.length > maxMachines) {
-      const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
-      throw new QuorateError('INVALID_OPTIONS', why, { given });
+    if (definitions.length > maxMachines) throw tooMany(definitions);
+    this.define(definitions);
+  }
+
+  /** Adds the code of machines, before the first command. */
+  define(definitions: readonly AnyStateMachine[]): void {
+    for (const definition of definitions) {
+      const id = idOf(definition.name, definition.version);
+      if (this.#definitions.has(id)) throw tooMany(definitions);
+      this.#definitions.set(id, definition);
     }
   }
 
@@ -219,6 +224,11 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
 
 export const topicOf = (machine: string): string => `machines/${machine}`;
 const idOf = (of: string, at: number): string => `${of}@${at}`;
+
+function tooMany(definitions: readonly AnyStateMachine[]): QuorateError {
+  const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
+  return new QuorateError('INVALID_OPTIONS', why, { given: definitions.map((one) => idOf(one.name, one.version)) });
+}
 
 /** Migrates the state. Returns false, at every replica alike, if that fails; the old version then stays active. */
 function migrated(running: RunningMachine, before: Active): boolean {

@@ -15,7 +15,7 @@ export const maxCriteriaBytes = 1_024;
 export const maxTextLength = 1_000;
 /** Maximum number of answers that a task keeps for its next worker. A note or a failed attempt drops them. */
 export const maxQuestions = 1_000;
-/** The same for workers that find answers by their wording, as in format 5. */
+/** The same for workers that find answers by their wording (`askByWording`). */
 export const maxWordedQuestions = 8;
 /** Maximum number of questions in one list of open questions. */
 export const maxPageQuestions = 64;
@@ -62,7 +62,7 @@ const text = v.pipe(v.string(), v.maxLength(maxTextLength));
 const attempts = whole(1, maxAttempts);
 const backoffMs = whole(0, maxBackoffMs);
 
-/** What format 5 knows of a new task. */
+/** What a new task and its record have in common. */
 const given = {
   key,
   input: storedValue,
@@ -103,7 +103,7 @@ const limits = v.strictObject({
   requestsPerSecond: orNone(v.pipe(v.number(), v.minValue(minRate), v.maxValue(maxRate))),
   burst: v.optional(v.pipe(v.number(), v.minValue(1), v.maxValue(maxRate))),
 });
-/** Asks for the fields that format 6 added to an answer. Released clients refuse them. */
+/** Asks for all fields of an answer. A client that does not ask refuses the others. */
 const full = v.optional(v.literal(true));
 /** The position of the first stored answer that the worker has not used. */
 const position = v.optional(whole());
@@ -250,7 +250,7 @@ const cause = v.variant('code', [
 ]);
 export type Cause = v.InferOutput<typeof cause>;
 
-/** A task as queries return it, and as format 5 stored it. */
+/** A task as queries return it. */
 export const taskRecord = v.strictObject({
   ...given,
   input: bytes(),

@@ -136,7 +136,7 @@ export const ifShort = (value: Uint8Array): Uint8Array | undefined => (value.len
 export const inputOf = (rows: RowReader, task: Task): Uint8Array =>
   task.input ?? (rows.get(inputs, [task.number]) as Uint8Array);
 
-/** Returns as many answers as format 5 could hold. */
+/** Returns the answers that `askByWording` can use. */
 export const answersOf = (rows: RowReader, { number, answers: count }: Task): GivenAnswer[] =>
   count === 0 ? [] : [...rows.range(answers, [number]).take(maxWordedQuestions)].map(([, answer]) => answer);
 

@@ -4,16 +4,16 @@ import { decodePayload, encodePayload } from '../../../../../src/base/encoding/p
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
-import { converters, loadFormat5 } from '../../../../../src/migrate/reducers.ts';
+import { converters, loadMigrations } from '../../../../../src/migrate/reducers.ts';
+import { newestFormat } from '../../../../../src/protocols/coordination/machine/formats.ts';
 import { maxAnswerBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import { newestFormat } from '../../../../../src/protocols/coordination/machine/snapshot.ts';
 import type { Usage } from '../../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { TaskGroupStatus } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
 
-await loadFormat5();
+await loadMigrations();
 
 export const encode = (value: Value): Uint8Array => encodePayload(value, maxAnswerBytes);
 export const idOf = (number: number): string => String(number).padStart(32, '0');

@@ -3,16 +3,16 @@
  * validator has declared it. Earlier releases accept that declaration, and one that meets a version that it lacks stops.
  */
 import * as v from 'valibot';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { parseReply } from '../../client/answers.ts';
-import type { CommandClient } from '../../client/client.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import { knownNode } from '../../machine/shapes.ts';
-import { newestFormat, rowsFormat } from '../../machine/snapshot.ts';
-import { asStateMachine, defineStateMachine } from './define.ts';
-import { formatMachineName, withoutAbsentName } from './reducer.ts';
-import type { AnyStateMachine } from './state-machines.ts';
+import { encodePayload } from '../base/encoding/payload.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { parseReply } from '../protocols/coordination/client/answers.ts';
+import type { CommandClient } from '../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
+import { newestFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
+import { knownNode } from '../protocols/coordination/machine/shapes.ts';
+import { asStateMachine, defineStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
+import { formatMachineName, withoutAbsentName } from '../protocols/coordination/primitives/state-machines/reducer.ts';
+import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 
 const machineFor = (version: number, name = formatMachineName): AnyStateMachine =>
   asStateMachine(
@@ -25,9 +25,9 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
   );
 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
-/** A validator declares this to let its group go on without those that have never declared (`migrate/declaration.ts`). */
+/** A validator declares this to let its group go on without those that have never declared (`declaration.ts`). */
 export const withoutAbsent: AnyStateMachine = machineFor(newestFormat, withoutAbsentName);
-const formatMachines = [formatMachine, machineFor(rowsFormat)];
+export const formatMachines = [formatMachine, machineFor(rowsFormat)];
 
 /** Returns the machines that a validator declares. */
 export const withFormatMachine = (machines: readonly AnyStateMachine[]): readonly AnyStateMachine[] => [

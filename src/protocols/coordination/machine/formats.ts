@@ -1,0 +1,71 @@
+/**
+ * The formats of the agreed state, and what the newest adds to the requests and rules of reducers on rows. Reducers
+ * that an earlier format has in memory are in `src/migrate`.
+ *
+ * A released format is frozen: the same commands must lead to the same answers and snapshots (`stored-rows.test.ts`).
+ * A group moves to a newer one when its validators have declared it (`migrate/declaration.ts`).
+ */
+
+export const newestFormat = 7;
+export const sessionsFormat = 7;
+/** The first format with rows. A node that names no format knows this one. */
+export const rowsFormat = 6;
+/** The last format without rows. It only adds optional fields to format 4. */
+const memoryFormat = 5;
+
+/** Returns the format of a machine. `chosen` counts only if it has rows. */
+export const formatOf = (hasRows: boolean, chosen: number): number => (hasRows ? chosen : memoryFormat);
+
+export const needsRows = (format: number): boolean => format >= rowsFormat;
+
+/** Returns true if a node whose newest format is `known` can validate a state in `format`. */
+export const canValidate = (known = rowsFormat, format = rowsFormat): boolean => known >= format;
+
+/** The rules that a group follows only once all its validators have them. */
+export interface Features {
+  /** Entries of streams have stamps. */
+  readonly stamps: boolean;
+  /** A schedule names the old work that its ticks wait for. */
+  readonly blockers: boolean;
+}
+
+const inFormat6: Features = { stamps: false, blockers: false };
+const inFormat7: Features = { stamps: true, blockers: true };
+
+export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
+
+interface Request {
+  readonly kind: string;
+  readonly format?: number | undefined;
+  readonly room?: unknown;
+  readonly parts?: readonly object[];
+}
+
+/** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
+export function isKnownIn(format: number, { kind, format: asked, room, parts }: Request): boolean {
+  if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
+  if (format >= 7) return true;
+  if (kind === 'storage.quota') return room === undefined;
+  if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part);
+  return !kind.startsWith('sessions.');
+}
+
+/** Thrown by `restore`. The owner of the machine then starts again with one that has these rules (`migrate/load.ts`). */
+export class RulesNotLoadedError extends Error {
+  override readonly name = 'RulesNotLoadedError';
+  readonly format: number;
+
+  constructor(format: number) {
+    super(`The agreed state is in format ${format}, whose rules are not loaded.`);
+    this.format = format;
+  }
+}
+
+/** Throws unless a snapshot in this format has today's shape. Format 1 names none. */
+export function requireReadable(format = 1): void {
+  if (format === 1) throw new RulesNotLoadedError(format);
+  if ([4, memoryFormat, rowsFormat, newestFormat].includes(format)) return;
+  throw new Error(
+    `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+  );
+}
