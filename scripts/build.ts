@@ -256,6 +256,6 @@ if (import.meta.main) {
   for (const [name, content] of Object.entries(await buildPage())) writeFileSync(join(dist, 'page', name), content);
   writeFileSync(join(dist, 'sbom.cdx.json'), billOfMaterials(bundled));
   const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
-  // In a shell, because on Windows it is tsc.cmd.
-  execSync('tsc -p tsconfig.build.json', { cwd: root, env: { ...process.env, PATH }, stdio: 'inherit' });
+  // In a shell, because on Windows it is tsc.cmd. Checking would take as long again, and is left to `npm test`.
+  execSync('tsc -p tsconfig.build.json --noCheck', { cwd: root, env: { ...process.env, PATH }, stdio: 'inherit' });
 }
