@@ -17,7 +17,9 @@ export const storage = operation({
     if (refusedAt !== undefined) lines.push(`A write was last refused ${ago(refusedAt, Date.now())} ago.`);
     if (forgottenAt !== undefined) {
       const last = ago(forgottenAt, Date.now());
-      lines.push(`Ended tasks and runs forgotten early: ${forgotten.toLocaleString('en-US')}, the last ${last} ago.`);
+      lines.push(
+        `Ended tasks, runs and votes forgotten early: ${forgotten.toLocaleString('en-US')}, the last ${last} ago.`,
+      );
     }
     const users = largest.map(({ kind, name, bytes }) => [kind, name, byteSize(bytes)]);
     const writers = nodes.map(({ node, bytes }) => [nameOf(node), byteSize(bytes)]);

@@ -177,8 +177,11 @@ export const figures: readonly Figure[] = [
         ),
       ),
   ),
-  counter('quorate.storage.forgotten', '{item}', 'Ended tasks and runs that were forgotten early to make room', (now) =>
-    ofStorage(now, ({ forgotten }) => forgotten),
+  counter(
+    'quorate.storage.forgotten',
+    '{item}',
+    'Ended tasks, runs and votes that were forgotten early to make room',
+    (now) => ofStorage(now, ({ forgotten }) => forgotten),
   ),
 
   gauge('quorate.variable.contributions', '{node}', 'Nodes whose value of a variable counts', ({ variables }) =>

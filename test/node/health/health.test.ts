@@ -78,6 +78,11 @@ describe('a node', () => {
   });
 
   const storage = { usedBytes: 4e9, quotaBytes: 50e9, level: 'ok', largest: [], nodes: [], forgotten: 1_200 };
+  const largest = [
+    { kind: 'barrier', name: 'b', bytes: 3 << 20 },
+    { kind: 'proposals', name: 'proposals', bytes: 1 << 20 },
+  ];
+  const ofVotes = { ...storage, level: 'warning', largest };
   const forgotAgo = (ms: number) => deciding({ storage: { ...storage, forgottenAt: well.now - ms } });
   const onDisk = (freeBytes: number, more = {}) => ({
     ...deciding({ storage, replica: {}, ...more }),
@@ -86,6 +91,7 @@ describe('a node', () => {
 
   it.each<[string, string, Partial<HealthFacts>]>([
     ['retention', 'forgotten early to make room: 1,200 so far', forgotAgo(60_000)],
+    ['storage', "most by barrier 'b' (3 MiB), proposals (1 MiB)", deciding({ storage: ofVotes })],
     ['upgrade', 'these validators: node b, node c', deciding({ storage, notUpgraded: ['c', 'b', 'removed'] })],
     ['validator', 'copies the state', deciding({ copying: { bytes: 0 } })],
     ['values', 'lacks large values that the others have stored: 3', deciding({ missingValues: 3 })],

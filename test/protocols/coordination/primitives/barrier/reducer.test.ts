@@ -335,6 +335,7 @@ describe('bounds', () => {
       for (let n = 0; n < 1_000; n++) table.open({ id: `idle${n}`, participants: 2 });
     }).toThrow(/"what":"storage"/);
     at.arrive(n0, 'x');
+    expect(table.query({ kind: 'storage.usage' })['byName']).toContainEqual(['barrier', 'b', expect.any(Number)]);
     const reopen = { kind: 'barrier.open', id: 'b', terms: configFromOptions(options), nonce: new Uint8Array(16) };
     expect(table.submit(nobody, { ...reopen, homes: [n0, n1].map(tagOf) })).toMatchObject({ disputed: 0 });
     expect(at.arrive(n1, 'y')).toMatchObject({ outcome: { opened: true } });
