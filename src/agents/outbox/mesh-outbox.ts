@@ -28,8 +28,8 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { keptTaskCommand, newTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
-import { sentences } from '../../protocols/coordination/primitives/tasks/reading.ts';
 import { accepted } from '../../protocols/coordination/primitives/tasks/refusals.ts';
+import { errorMessages } from '../../protocols/coordination/primitives/tasks/replies.ts';
 import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { invitesRetry, unknownOutcome } from '../../protocols/messaging/outcome.ts';
@@ -442,7 +442,7 @@ export class MeshOutbox implements Outbox {
           : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value) };
       const command = { ...sending.command, queue, ...(this.#owner === undefined && { sent: number }) };
       const options = { need: kind === 'task' ? 'new' : 'open', signal: this.#stopping.signal } as const;
-      accepted(await tools.client.submit(command, options), sentences);
+      accepted(await tools.client.submit(command, options), errorMessages);
       return true;
     } catch (error) {
       if (isRetryable(error)) return false;

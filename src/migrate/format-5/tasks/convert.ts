@@ -4,12 +4,12 @@ import type { Value } from '../../../base/value.ts';
 import type { Converter } from '../../../protocols/coordination/machine/row-reducer.ts';
 import { knownNode } from '../../../protocols/coordination/machine/shapes.ts';
 import { holder, type TaskRecord, taskRecord } from '../../../protocols/coordination/primitives/tasks/commands.ts';
+import { noteSent } from '../../../protocols/coordination/primitives/tasks/deduplication.ts';
 import { dependOn } from '../../../protocols/coordination/primitives/tasks/dependencies.ts';
 import { withQuestion } from '../../../protocols/coordination/primitives/tasks/questions.ts';
-import { noteSent } from '../../../protocols/coordination/primitives/tasks/sent.ts';
 import { TaskStore } from '../../../protocols/coordination/primitives/tasks/store.ts';
 import { newTask } from '../../../protocols/coordination/primitives/tasks/task.ts';
-import { joinLine } from '../../../protocols/coordination/primitives/tasks/workers.ts';
+import { addWaiter } from '../../../protocols/coordination/primitives/tasks/workers.ts';
 
 const format5 = v.strictObject({
   /** Each task comes after its dependencies. */
@@ -26,7 +26,7 @@ function convert(store: TaskStore, snapshot: Value, deadlines: ReadonlyMap<strin
   const { tasks, line, sent } = v.parse(format5, snapshot);
   for (const [queue, record] of tasks) convertTask(store, queue, record, deadlines.get(String(record.number)));
   for (const { queue, holder: worker, until } of line)
-    joinLine(store.context, store.queue(queue, worker.node), worker, until);
+    addWaiter(store.context, store.queue(queue, worker.node), worker, until);
   for (const [node, queue, epoch, count] of sent) noteSent(store.context, node, queue, [epoch, count]);
 }
 

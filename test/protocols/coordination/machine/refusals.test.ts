@@ -7,7 +7,7 @@ import { decodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { refusalError } from '../../../../src/protocols/coordination/primitives/proposals/refusals.ts';
 import type { TaskRecord } from '../../../../src/protocols/coordination/primitives/tasks/commands.ts';
-import { infoOf } from '../../../../src/protocols/coordination/primitives/tasks/reading.ts';
+import { infoOf } from '../../../../src/protocols/coordination/primitives/tasks/replies.ts';
 import { allReducers, Known, queries, Replica, steps } from './everything.ts';
 
 const textsIn = (value: unknown): string[] => {

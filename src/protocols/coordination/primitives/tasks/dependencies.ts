@@ -8,7 +8,7 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Payer, table } from '../../machine/rows.ts';
 import type { Cause } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
+import { deadlineKey } from './queue.ts';
 import { type Changes, payerOf, type TaskStore } from './store.ts';
 import { rankOf, type Task } from './task.ts';
 import { blame, end, requeue } from './transitions.ts';

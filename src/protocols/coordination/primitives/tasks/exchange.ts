@@ -6,12 +6,12 @@ import { type Answer, done } from '../../machine/context.ts';
 import type { RowReader } from '../../machine/rows.ts';
 import { renewed } from '../../machine/sessions.ts';
 import type { CommandOf, Holder, TakenTask } from './commands.ts';
-import { applyAsHolder } from './holding.ts';
+import { assignAll } from './scheduler.ts';
 import type { TaskStore } from './store.ts';
 import { holderFor, loseProcesses, taskFor } from './taking.ts';
 import { criteriaKey, inputOf, remarks, type Task } from './task.ts';
+import { applyAsHolder } from './task-commands.ts';
 import { hold } from './transitions.ts';
-import { assignAll } from './turns.ts';
 
 type Exchange = CommandOf<'exchange'>;
 

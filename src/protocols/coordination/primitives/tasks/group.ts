@@ -1,15 +1,15 @@
 /**
  * A group of tasks: what it uses of its limits, and which task it offers to workers.
  *
- * Its ready tasks stand in `lines`. While its limits allow another start, it offers the first of them in `ready`, at the
+ * Its ready tasks wait in `backlog`. While its limits allow another start, it offers the first of them in `ready`, at the
  * group's turn, and each start moves that turn to the back. So a take reads one row, however many groups are held back.
  * A group has a row only while it has open tasks or limits of its own, or its rate has not recovered.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type Payer, table } from '../../machine/rows.ts';
-import { deadlineKey } from './deadlines.ts';
 import type { Queue } from './queue.ts';
+import { deadlineKey } from './queue.ts';
 import { isOpen, rankOf, type Task } from './task.ts';
 import type { GroupLimits, TaskGroupStatus } from './tasks.ts';
 
@@ -34,15 +34,15 @@ type GroupRow = readonly [
 ];
 
 export const groups = table<[queue: string, group: string], GroupRow>('tasks.group');
-const lines = table<[queue: string, group: string, rank: number, turn: number], number>('tasks.group-line');
+const backlog = table<[queue: string, group: string, rank: number, turn: number], number>('tasks.group-line');
 
-const places = { waiting: 0, ready: 1, running: 2 } as const;
+const phases = { waiting: 0, ready: 1, running: 2 } as const;
 
 /** Returns where a task counts in its group, if anywhere. */
-function placeOf(task: Task): 0 | 1 | 2 | undefined {
+function phaseOf(task: Task): 0 | 1 | 2 | undefined {
   if (task.version === 0 || task.group === undefined || !isOpen(task)) return undefined;
-  if (task.holder !== undefined) return places.running;
-  return task.state === 'ready' ? places.ready : places.waiting;
+  if (task.holder !== undefined) return phases.running;
+  return task.state === 'ready' ? phases.ready : phases.waiting;
 }
 
 export class Group {
@@ -81,19 +81,19 @@ export class Group {
   }
 
   get concurrency(): number {
-    return this.#own?.concurrency ?? this.queue.terms.limits?.concurrency ?? Number.POSITIVE_INFINITY;
+    return this.#own?.concurrency ?? this.queue.config.limits?.concurrency ?? Number.POSITIVE_INFINITY;
   }
 
   /** Tokens per second. */
   get #rate(): number {
-    return this.#own?.requestsPerSecond ?? this.queue.terms.limits?.requestsPerSecond ?? Number.POSITIVE_INFINITY;
+    return this.#own?.requestsPerSecond ?? this.queue.config.limits?.requestsPerSecond ?? Number.POSITIVE_INFINITY;
   }
 
   /** Follows the change of one of its tasks. */
   follow(before: Task, task: Task): void {
     const { rows, time } = this.#context;
-    const [from, to] = [placeOf(before), placeOf(task)];
-    const lineKey = ({ queue, priority, turn }: Task): [string, string, number, number] => [
+    const [from, to] = [phaseOf(before), phaseOf(task)];
+    const backlogKey = ({ queue, priority, turn }: Task): [string, string, number, number] => [
       queue,
       this.name,
       rankOf(priority),
@@ -101,12 +101,12 @@ export class Group {
     ];
     if (from !== undefined) this.#counts[from] -= 1;
     if (to !== undefined) this.#counts[to] += 1;
-    if (from === places.ready) rows.delete(lines, lineKey(before));
-    if (to === places.ready) rows.put(lines, lineKey(task), task.number, { node: task.addedBy, name: task.queue });
-    if (to === places.running && before.token !== task.token) this.#current = task.number;
-    else if (to === places.running) this.#current ??= task.number;
+    if (from === phases.ready) rows.delete(backlog, backlogKey(before));
+    if (to === phases.ready) rows.put(backlog, backlogKey(task), task.number, { node: task.addedBy, name: task.queue });
+    if (to === phases.running && before.token !== task.token) this.#current = task.number;
+    else if (to === phases.running) this.#current ??= task.number;
     if (to === undefined && this.#current === task.number) this.#current = undefined;
-    if (to !== places.running || before.token === task.token) return;
+    if (to !== phases.running || before.token === task.token) return;
     this.#turn = task.token;
     if (this.#rate === Number.POSITIVE_INFINITY) return;
     this.#used = Math.max(0, this.#used - ((time - this.#usedAt) * this.#rate) / 1_000) + 1;
@@ -115,13 +115,13 @@ export class Group {
 
   /** Takes or frees the slot of a worker that has no task any more. */
   occupy(slots: 1 | -1): void {
-    this.#counts[places.running] += slots;
+    this.#counts[phases.running] += slots;
   }
 
   /** Returns whether the former holder of a task may go on with it. That is no new start, so the rate has no say. */
   readmits(task: Task): boolean {
     const { concurrency } = this;
-    return this.#counts[places.running] < concurrency && (concurrency > 1 || this.#current === task.number);
+    return this.#counts[phases.running] < concurrency && (concurrency > 1 || this.#current === task.number);
   }
 
   /** Decides on its offer, and stores the row. The caller keeps `ready` in step. */
@@ -147,16 +147,16 @@ export class Group {
   /** Returns the task that may begin now, or why none may. */
   #next(taskOf: (number: number) => Task): Task | HeldBack {
     const { concurrency } = this;
-    if (this.#counts[places.ready] === 0) return undefined;
-    if (this.#counts[places.running] >= concurrency) return 'concurrency';
+    if (this.#counts[phases.ready] === 0) return undefined;
+    if (this.#counts[phases.running] >= concurrency) return 'concurrency';
     const current = concurrency === 1 && this.#current !== undefined ? taskOf(this.#current) : undefined;
     if (current !== undefined && current.state !== 'ready') return 'order';
     if (this.#startsAt > this.#context.time) return 'rate';
-    return current ?? taskOf(this.#context.rows.first(lines, [this.queue.name, this.name])?.[1] as number);
+    return current ?? taskOf(this.#context.rows.first(backlog, [this.queue.name, this.name])?.[1] as number);
   }
 
   get #startsAt(): number {
-    const burst = this.#own?.burst ?? this.queue.terms.limits?.burst ?? Math.max(1, this.#rate / 10);
+    const burst = this.#own?.burst ?? this.queue.config.limits?.burst ?? Math.max(1, this.#rate / 10);
     return this.#timeWith(burst - 1);
   }
 

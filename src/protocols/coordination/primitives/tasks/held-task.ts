@@ -21,11 +21,11 @@ import { isSuspect } from '../../client/suspects.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
+import { CrashIsolation } from './crash-isolation.ts';
 import { failureOf, isLossOf } from './failure.ts';
-import { askAgainMs, decodeIfSmall, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
+import { askAgainMs, decodeIfSmall, errorMessages } from './replies.ts';
 import type { Task } from './tasks.ts';
-import { Trial } from './trial.ts';
 
 /** Longest time that releasing a task may delay shutdown, in milliseconds. */
 export const giveBackMs = 1_000;
@@ -101,12 +101,12 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #onDecision: (() => void) | undefined;
   #ending: Promise<void> | undefined;
   /** Why the result could not be stored, so that the attempt failed instead. */
-  #unfit: unknown;
+  #resultError: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
   #asked: Promise<unknown> | undefined;
   /** The position of the first stored answer that this worker has not used. */
   #position: number;
-  readonly #trial: Trial | undefined;
+  readonly #isolation: CrashIsolation | undefined;
 
   constructor(parts: HeldTaskParts, record: TakenRecord) {
     const { tools } = parts;
@@ -117,10 +117,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     this.group = record.group || undefined;
     this.#position = record.position ?? 0;
     if (isSuspect(record.losses ?? 0, record.maxLosses))
-      this.#trial = new Trial(tools, record, (begun) =>
-        this.#submit(this.#command('renew', { begun }), this.#patiently),
+      this.#isolation = new CrashIsolation(tools, record, (begun) =>
+        this.#submit(this.#command('renew', { begun }), this.#retryOptions),
       );
-    this.isPrepared = referenceIn(record.input) === undefined && this.#trial === undefined;
+    this.isPrepared = referenceIn(record.input) === undefined && this.#isolation === undefined;
     this.note = record.note && decodeStored(record.note);
     this.failures = record.failures ?? 0;
     this.addedBy = record.addedBy;
@@ -154,11 +154,11 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
    */
   async prepare(signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
-    const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true };
+    const retrying = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true };
     try {
-      if (this.#trial === undefined || (await this.#trial.begin(patiently.signal))) {
+      if (this.#isolation === undefined || (await this.#isolation.begin(retrying.signal))) {
         const { input } = this.#record;
-        this.input = await client.retry((within) => client.loadValue<Input>(input, within), patiently);
+        this.input = await client.retry((within) => client.loadValue<Input>(input, within), retrying);
         signal.throwIfAborted();
         if (!this.signal.aborted) return true;
       } else {
@@ -202,7 +202,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
         this.#decide(() => this.#command('finish', { result: bytes }));
       } catch (error) {
         this.#decide(() => {
-          this.#unfit = error;
+          this.#resultError = error;
           return this.#failure(error, false); // A retry would produce an equally invalid result.
         });
       }
@@ -213,7 +213,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     else Promise.resolve(result).then(succeed, (error: unknown) => this.#decide(() => this.#failure(error)));
     const isFirst = this.#ending === undefined;
     const finished = this.#end().then(() => {
-      if (isFirst && this.#unfit !== undefined) throw this.#unfit;
+      if (isFirst && this.#resultError !== undefined) throw this.#resultError;
     });
     ignorePromise(finished);
     return finished;
@@ -247,7 +247,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     try {
       return await untilAborted(answer, over);
     } finally {
-      await this.#trial?.resume();
+      await this.#isolation?.resume();
     }
   }
 
@@ -263,7 +263,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
         if (reply.answer !== undefined) return { position: reply.position, answer: reply.answer };
         signal.throwIfAborted();
         this.#position = reply.position;
-        await this.#trial?.rest();
+        await this.#isolation?.suspend();
         return undefined;
       },
     });
@@ -318,18 +318,18 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
           this.#onDecision = resolve;
         });
       const command = this.#decision?.();
-      this.#trial?.end();
+      this.#isolation?.end();
       try {
         await this.#conclude(command);
       } catch (error) {
         if (isQuorateError(error, 'GRANT_LOST')) this.#freeSlot();
         if (command?.kind !== 'tasks.finish' || isExpected(error) || isQuorateError(error, 'GRANT_LOST')) throw error;
         // There is no room for the result. The task says so, and does not wait for room or for the end of its lease.
-        this.#unfit = error;
+        this.#resultError = error;
         await this.#conclude(this.#failure(error));
       } finally {
         this.#activity?.end();
-        this.#letGo();
+        this.#cleanUp();
       }
     })();
     ignorePromise(this.#ending);
@@ -347,10 +347,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       );
       if (answer !== undefined) return void this.#accepted(answer);
     }
-    return this.#submit(command, { ...this.#patiently, need: 'open' });
+    return this.#submit(command, { ...this.#retryOptions, need: 'open' });
   }
 
-  get #patiently(): RetryOptions {
+  get #retryOptions(): RetryOptions {
     return { withinMs: this.#parts.leaseMs, retryUnsent: true };
   }
 
@@ -383,19 +383,19 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       this.#lose(lossReasonOf(answer.data['reason']));
       throw this.#loss.signal.reason;
     }
-    return accepted(answer, sentences);
+    return accepted(answer, errorMessages);
   }
 
   #lose(reason: LossReason): void {
     const lost = grantLost(this.key, this.token, reason);
     if (!this.#isOver) this.#parts.slots?.onLost(this as HeldTask);
-    this.#letGo();
+    this.#cleanUp();
     this.#activity?.end(lost);
     this.#loss.abort(lost);
-    this.#trial?.end(lost);
+    this.#isolation?.end(lost);
   }
 
-  #letGo(): void {
+  #cleanUp(): void {
     this.#isOver = true;
     this.#lease.end();
     this.#over?.resolve();

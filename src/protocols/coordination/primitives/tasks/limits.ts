@@ -6,18 +6,18 @@ import type { RowDeadline } from '../../machine/row-reducer.ts';
 import { table } from '../../machine/rows.ts';
 import { onSession } from '../../machine/sessions.ts';
 import type { CommandOf } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
 import { groups } from './group.ts';
 import type { Queue, Review } from './queue.ts';
+import { deadlineKey } from './queue.ts';
+import { wake } from './scheduler.ts';
 import type { TaskStore } from './store.ts';
 import { listed, lists, type Task } from './task.ts';
 import type { GroupLimits } from './tasks.ts';
-import { wake } from './turns.ts';
 import { roles, workers } from './workers.ts';
 
 export function pause(store: TaskStore, { queue: name, paused }: CommandOf<'pause'>, node: NodeId): Answer {
   const queue = store.queue(name, node);
-  if (paused === (queue.terms.isPaused ?? false)) return done();
+  if (paused === (queue.config.isPaused ?? false)) return done();
   queue.setPaused(paused);
   if (!paused) wake(store, queue);
   return done();
@@ -36,11 +36,11 @@ export function setLimits(
   const queue = store.queue(name, node);
   const entries = names.filter((one) => given[one] !== undefined).map((one) => [one, given[one]]);
   const limits: GroupLimits | undefined = entries.length === 0 ? undefined : Object.fromEntries(entries);
-  const { limits: before, review: pending, isAdopting } = queue.terms;
+  const { limits: before, review: pending, isAdopting } = queue.config;
   if (group !== undefined) store.group(queue, group, node).setLimits(limits);
   else if (names.some((one) => limits?.[one] !== before?.[one])) {
     const adopts = limits !== undefined && (before === undefined || isAdopting);
-    queue.setTerms({ limits, review: [adopts ? 0 : adopted.length, undefined], isAdopting: adopts || undefined });
+    queue.configure({ limits, review: [adopts ? 0 : adopted.length, undefined], isAdopting: adopts || undefined });
     // A pending review has a deadline, and starts again then.
     if (pending === undefined) review(store, queue);
   }
@@ -50,10 +50,10 @@ export function setLimits(
 /** Applies new limits to some more tasks and groups, and continues at a deadline. */
 export function review(store: TaskStore, queue: Queue): void {
   const { context } = store;
-  let at = queue.terms.review;
+  let at = queue.config.review;
   while (at !== undefined && store.steps > 0) at = reviewNext(store, queue, at);
   const isAdopting = at !== undefined && at[0] < adopted.length;
-  queue.setTerms({ review: at, isAdopting: isAdopting || undefined });
+  queue.configure({ review: at, isAdopting: isAdopting || undefined });
   if (at === undefined) wake(store, queue);
   else context.schedule({ at: context.time, key: deadlineKey('review', 0, queue.name), kind: 'timer' }, queue.payer);
 }

@@ -1,5 +1,6 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 
+import { whenSettled } from '../../../../base/catching.ts';
 import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
 import { encodeMessage } from '../../../../base/encoding/payload.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
@@ -37,8 +38,8 @@ import { giveBackMs, workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
-import { sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
+import { errorMessages } from './replies.ts';
 import { defaultLeaseMs, type Held, type QueueFields, Taker, type TakerParts } from './taker.ts';
 import type {
   GroupLimits,
@@ -63,7 +64,6 @@ interface Abortable {
 }
 
 /** The caller of `inOrder` gets the outcome. */
-const ignore = (): void => undefined;
 
 export class OrderedTasks implements TaskQueues {
   readonly #tools: CoordinationTools;
@@ -106,7 +106,7 @@ export class OrderedTasks implements TaskQueues {
   readonly #inOrder: QueueParts['inOrder'] = async (prepared, send) => {
     if (prepared === undefined && this.#preparing === 0) return send();
     const before = this.#prepared;
-    this.#prepared = before.then(() => prepared).then(ignore, ignore);
+    this.#prepared = whenSettled(before.then(() => prepared));
     this.#preparing += 1;
     try {
       await Promise.all([prepared, before]);
@@ -206,10 +206,10 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   ): Promise<void> {
     checkCall('tasks.work', workArguments, options, { handler });
     this.#draining.throwIfAborted();
-    const { concurrency = 1, signal, ...terms } = options;
-    const { leaseMs = defaultLeaseMs } = terms;
+    const { concurrency = 1, signal, ...takeOptions } = options;
+    const { leaseMs = defaultLeaseMs } = takeOptions;
     const parts = { tools: this.#tools, taker: this.#taker, draining: this.#draining };
-    await new WorkerPool({ ...parts, handler, terms, leaseMs, concurrency, signal }).run();
+    await new WorkerPool({ ...parts, handler, takeOptions, leaseMs, concurrency, signal }).run();
   }
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {
@@ -323,17 +323,17 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   }
 
   async #submit(command: Sent, options: RetryOptions | undefined): Promise<Value> {
-    return accepted(await this.#tools.client.repeat({ ...command, queue: this.name }, options), sentences);
+    return accepted(await this.#tools.client.repeat({ ...command, queue: this.name }, options), errorMessages);
   }
 
   async *#work(options: WorkerOptions): AsyncGenerator<Task<Input, Result>, void> {
-    const { concurrency = 1, signal, ...terms } = options;
+    const { concurrency = 1, signal, ...takeOptions } = options;
     const either = firstOf(this.#draining, signal);
     const open = new Set<Promise<void>>();
     const turns = new Turns(this.#tools.clock);
     try {
       for (;;) {
-        const task = (await this.#taker.take(terms, either, undefined, true)) as Task<Input, Result>;
+        const task = (await this.#taker.take(takeOptions, either, undefined, true)) as Task<Input, Result>;
         let isLeft = true;
         try {
           yield task;

@@ -102,8 +102,8 @@ function queuesAfter(rows: RowReader, after: string | undefined, isFull = false)
   const counted = found.slice(0, maxPageQueues).map(([[name], row]) => {
     const [counts, { isPaused, limits } = {}] = [row[0], row[7]];
     const countOf = (state: TaskState): number => listsOf(state).reduce((sum, list) => sum + (counts[list] ?? 0), 0);
-    const terms = { ...(isPaused && { paused: true }), ...(limits && { perGroup: { ...limits } }) };
-    return [name, taskStates.map(countOf), ...(isFull ? [terms] : [])] as const;
+    const config = { ...(isPaused && { paused: true }), ...(limits && { perGroup: { ...limits } }) };
+    return [name, taskStates.map(countOf), ...(isFull ? [config] : [])] as const;
   });
   return { queues: counted, next: found.length > maxPageQueues ? counted.at(-1)?.[0] : undefined };
 }

@@ -8,7 +8,6 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type Payer, table } from '../../machine/rows.ts';
 import { defaultKeepDoneMs, defaultKeepFailedMs, type Keep, keepOpenMs } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
 import { isReadyList, lists } from './task.ts';
 import type { GroupLimits } from './tasks.ts';
 
@@ -25,7 +24,7 @@ type Sweep = readonly [changedAt: number, isGrace: boolean];
 export type Review = readonly [stage: number, after: number | string | undefined];
 
 /** What most queues lack. */
-export interface Terms {
+export interface QueueConfig {
   readonly isPaused?: true | undefined;
   /** The time before it does not count towards abandoning a task. */
   readonly resumedAt?: number | undefined;
@@ -41,11 +40,11 @@ type QueueRow = readonly [
   counts: number[],
   sweeps: (Sweep | undefined)[],
   waiters: number,
-  nextPlace: number,
+  nextPosition: number,
   payer: NodeId,
   keepDoneMs: number | undefined,
   keepFailedMs: number | undefined,
-  terms?: Terms,
+  config?: QueueConfig,
 ];
 
 /** A queue has a row while it has tasks, waiting workers or limits, or is paused. */
@@ -55,21 +54,21 @@ export const allLists: readonly number[] = Object.values(lists);
 /** The lists whose tasks may be removed. */
 export const endedLists: readonly number[] = [lists.done, lists.failed, lists.cancelled];
 
-const noTerms: Terms = {};
+const defaultConfig: QueueConfig = {};
 
 export class Queue {
   readonly name: string;
   readonly payer: Payer;
   /** Whether this call may have let tasks begin, other than by `requeue`. */
-  isStirred = false;
+  needsAssigning = false;
   readonly #context: RowContext;
   readonly #counts: number[];
   readonly #sweeps: (Sweep | undefined)[];
   readonly #isStored: boolean;
   #keep: Keep;
-  #terms: Terms | undefined;
+  #config: QueueConfig | undefined;
   #waiters: number;
-  #nextPlace: number;
+  #nextPosition: number;
   #hasChanged = false;
 
   /** `node` pays for the row if the queue is new. */
@@ -81,19 +80,19 @@ export class Queue {
     this.#counts = row?.[0] ?? allLists.map(() => 0);
     this.#sweeps = row?.[1] ?? [];
     this.#waiters = row?.[2] ?? 0;
-    this.#nextPlace = row?.[3] ?? 0;
+    this.#nextPosition = row?.[3] ?? 0;
     this.payer = { node: row?.[4] ?? node, name };
     this.#keep = { doneMs: row?.[5], failedMs: row?.[6] };
-    this.#terms = row?.[7];
+    this.#config = row?.[7];
   }
 
-  get terms(): Terms {
-    return this.#terms ?? noTerms;
+  get config(): QueueConfig {
+    return this.#config ?? defaultConfig;
   }
 
-  setTerms(changes: Terms): void {
-    const entries = Object.entries({ ...this.#terms, ...changes }).filter(([, value]) => value !== undefined);
-    this.#terms = entries.length === 0 ? undefined : Object.fromEntries(entries);
+  configure(changes: QueueConfig): void {
+    const entries = Object.entries({ ...this.#config, ...changes }).filter(([, value]) => value !== undefined);
+    this.#config = entries.length === 0 ? undefined : Object.fromEntries(entries);
     this.#hasChanged = true;
   }
 
@@ -101,7 +100,7 @@ export class Queue {
     const ready = allLists.filter(isReadyList);
     for (const list of ready) this.cancelSweep(list);
     const { time } = this.#context;
-    this.setTerms(isPaused ? { isPaused } : { isPaused: undefined, resumedAt: time });
+    this.configure(isPaused ? { isPaused } : { isPaused: undefined, resumedAt: time });
     for (const list of ready) if (this.count(list) > 0) this.sweepFor(list, time);
   }
 
@@ -115,7 +114,7 @@ export class Queue {
 
   /** Returns when a task that entered this list at `changedAt` must leave it. `isShort`: space is needed. */
   dueAt(list: number, changedAt: number, isShort = false): number {
-    const { isPaused, resumedAt = 0 } = this.terms;
+    const { isPaused, resumedAt = 0 } = this.config;
     if (isReadyList(list) && !isPaused) return Math.max(changedAt, resumedAt) + keepOpenMs;
     if (!endedLists.includes(list)) return Number.POSITIVE_INFINITY;
     const usualMs = list === lists.failed ? defaultKeepFailedMs : defaultKeepDoneMs;
@@ -140,11 +139,11 @@ export class Queue {
     if (this.count(list) === 0 && !isReadyList(list)) this.cancelSweep(list);
   }
 
-  /** Counts a waiting worker, and returns its place in the wait list. */
+  /** Counts a waiting worker, and returns its position in the wait list. */
   addWaiter(): number {
     this.#waiters += 1;
     this.#hasChanged = true;
-    return this.#nextPlace++;
+    return this.#nextPosition++;
   }
 
   removeWaiter(): void {
@@ -191,7 +190,7 @@ export class Queue {
   save(): void {
     if (!this.#hasChanged) return;
     const { rows } = this.#context;
-    const { isPaused, limits, review } = this.terms;
+    const { isPaused, limits, review } = this.config;
     if (this.#waiters === 0 && !(isPaused || limits || review) && this.#counts.every((count) => count === 0)) {
       for (const list of allLists) this.cancelSweep(list);
       if (this.#isStored) rows.delete(queues, [this.name]);
@@ -202,11 +201,33 @@ export class Queue {
       this.#counts,
       this.#sweeps,
       this.#waiters,
-      this.#nextPlace,
+      this.#nextPosition,
       this.payer.node,
       doneMs,
       failedMs,
     ] as const;
-    rows.put(queues, [this.name], this.#terms === undefined ? row : [...row, this.#terms], this.payer);
+    rows.put(queues, [this.name], this.#config === undefined ? row : [...row, this.#config], this.payer);
   }
+}
+
+/**
+ * What a deadline is for. A task's own deadline has only the task's number as its key.
+ * - `sweep`: the oldest task of the list `number` of the queue `name` is due.
+ * - `waiter`: the worker at the position `number` in the wait list of the queue `name` stops waiting.
+ * - `spread`: the tasks that depend on the task `number` have not all followed it yet.
+ * - `lost`: the processes of the node `name` up to the epoch `number` still have workers.
+ * - `sent`: no outbox repeats its commands any more. `name` is a node id, a space and a queue.
+ * - `added`: nobody resends the addition with the id `number` any more.
+ * - `group`: the rate of a group allows more. `name` is a queue, whose length is `number`, and the group.
+ * - `slot`: the lease of the cancelled task with the token `number` would have ended.
+ * - `review`: the queue `name` has new limits, which not all of its tasks and groups have met yet.
+ * - `assign`: the queue `name` has more tasks for its waiting workers.
+ */
+type Purpose = 'sweep' | 'waiter' | 'spread' | 'lost' | 'sent' | 'added' | 'group' | 'slot' | 'review' | 'assign';
+
+export const deadlineKey = (purpose: Purpose, number: number, name = ''): string => `${purpose} ${number} ${name}`;
+
+export function deadlineIn(key: string): { readonly purpose: Purpose; readonly number: number; readonly name: string } {
+  const [purpose = '', number = ''] = key.split(' ', 2);
+  return { purpose: purpose as Purpose, number: Number(number), name: key.slice(purpose.length + number.length + 2) };
 }

@@ -8,8 +8,8 @@ import { isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
-import { askAgainMs, errorOf, infoOf } from './reading.ts';
 import { accepted } from './refusals.ts';
+import { askAgainMs, errorOf, infoOf } from './replies.ts';
 import type { TaskGroupStatus, TaskInfo, Tasks } from './tasks.ts';
 
 /** For how many tasks a handle remembers the question that it has read. */
@@ -91,12 +91,12 @@ export class TaskReader<Input, Result> {
       signal,
     });
     // A watch outlasts times without validators.
-    const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+    const retrying = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
     try {
       for await (const { tasks } of pages) {
         for (const record of tasks) {
           after = record.version;
-          const info = await client.retry((within) => this.#listed(record, within), patiently);
+          const info = await client.retry((within) => this.#listed(record, within), retrying);
           if (info !== undefined) yield this.#shown(info);
         }
       }

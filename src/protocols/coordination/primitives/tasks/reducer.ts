@@ -14,20 +14,19 @@ import type { RowReader } from '../../machine/rows.ts';
 import { onSession } from '../../machine/sessions.ts';
 import { add } from './adding.ts';
 import { type CommandOf, type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
-import { deadlineIn } from './deadlines.ts';
+import { forgetAdded, forgetSent, noteSent, wasSent } from './deduplication.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
 import { exchange } from './exchange.ts';
-import { applyAsHolder } from './holding.ts';
 import { freeSlot, pause, review, setLimits } from './limits.ts';
-import { manage } from './managing.ts';
 import { answerTo } from './queries.ts';
+import { deadlineIn } from './queue.ts';
 import { deleteEnded, deleteOne, setRetention, sweep } from './retention.ts';
-import { forgetAdded, forgetSent, noteSent, wasSent } from './sent.ts';
+import { assignAll } from './scheduler.ts';
 import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
 import type { Task } from './task.ts';
+import { applyAsHolder, manage } from './task-commands.ts';
 import { requeue } from './transitions.ts';
-import { assignAll } from './turns.ts';
 
 /** A result of up to this many bytes is never refused. Nor is a reference: its value was admitted before the upload. */
 const smallResultBytes = 1_024;
@@ -101,7 +100,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
       else if (purpose === 'group') store.group(store.queue(name.slice(0, number)), name.slice(number));
       else if (purpose === 'slot') freeSlot(store, number);
       else if (purpose === 'review') review(store, store.queue(name));
-      else if (purpose === 'assign') store.queue(name).isStirred = true;
+      else if (purpose === 'assign') store.queue(name).needsAssigning = true;
       else if (purpose === 'added') forgetAdded(context, number);
       else forgetSent(context, name);
     });

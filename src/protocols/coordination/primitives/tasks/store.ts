@@ -87,7 +87,7 @@ export class TaskStore {
     if (group === undefined) {
       group = new Group(this.context, queue, name, node);
       this.#groups.set(key, group);
-      queue.isStirred = true;
+      queue.needsAssigning = true;
     }
     return group;
   }
@@ -197,10 +197,10 @@ export class TaskStore {
     const { number, queue } = task;
     const payer = payerOf(task);
     const home = this.queue(queue, task.addedBy);
-    if (home.terms.limits !== undefined && isOpen(task)) task.group ??= '';
+    if (home.config.limits !== undefined && isOpen(task)) task.group ??= '';
     rows.put(records, [number], pack(task), payer);
     if (task.group !== undefined) this.group(home, task.group, task.addedBy).follow(before, task);
-    else if (before.token !== task.token && home.count(lists.grouped) > 0) home.setTerms({ turn: task.token });
+    else if (before.token !== task.token && home.count(lists.grouped) > 0) home.configure({ turn: task.token });
     if (before.version !== task.version || listOf(before) !== listOf(task)) {
       if (before.version !== 0) this.#unlist(before);
       this.#list(task);
@@ -236,11 +236,11 @@ export class TaskStore {
   #setReady([number, rank, turn, criteria]: Offer, isGrouped: boolean, payer: Payer, isReady: boolean): void {
     const { rows } = this;
     const queue = payer.name;
-    const shelf = shelfOf(criteriaKey(criteria), isGrouped);
-    const first = () => (criteria === undefined ? undefined : rows.first(ready, [queue, shelf]));
+    const readyKey = shelfOf(criteriaKey(criteria), isGrouped);
+    const first = () => (criteria === undefined ? undefined : rows.first(ready, [queue, readyKey]));
     const was = first();
-    if (isReady) rows.put(ready, [queue, shelf, rank, turn], number, payer);
-    else rows.delete(ready, [queue, shelf, rank, turn]);
+    if (isReady) rows.put(ready, [queue, readyKey, rank, turn], number, payer);
+    else rows.delete(ready, [queue, readyKey, rank, turn]);
     const is = first();
     if (criteria === undefined || was?.[1] === is?.[1]) return;
     if (was !== undefined) rows.delete(heads, [queue, was[0][2], was[0][3]]);

@@ -1,4 +1,5 @@
 /** Takes the tasks of one queue for this process's workers. */
+import { attempt } from '../../../../base/catching.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
@@ -20,8 +21,8 @@ import {
   taskRecord,
 } from './commands.ts';
 import { HeldTask, type Slots, type TakenRecord } from './held-task.ts';
-import { askAgainMs, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
+import { askAgainMs, errorMessages } from './replies.ts';
 import type { TakeOptions } from './tasks.ts';
 
 export const defaultLeaseMs = 10_000;
@@ -65,7 +66,7 @@ export interface TakerParts {
   readonly ensureLimits: (options: OrderingOptions) => Promise<void>;
 }
 
-interface Wish {
+interface TakeRequest {
   readonly agent: AgentId | undefined;
   readonly leaseMs: number;
   readonly wait: boolean;
@@ -150,8 +151,8 @@ export class Taker<Input, Result> {
       this.#tools.onError(error, `tasks of '${this.#fields.queue}'`);
   }
 
-  async #await(wish: Wish): Promise<Taken | undefined> {
-    const { agent, wait, signal, withinMs } = wish;
+  async #await(request: TakeRequest): Promise<Taken | undefined> {
+    const { agent, wait, signal, withinMs } = request;
     const { client, clock } = this.#tools;
     const { queue } = this.#fields;
     const id = this.#newId();
@@ -169,7 +170,11 @@ export class Taker<Input, Result> {
       return late;
     };
     try {
-      let taken = await client.retry((within) => this.#ask(id, wish, within), { signal, withinMs, retryUnsent: true });
+      let taken = await client.retry((within) => this.#ask(id, request, within), {
+        signal,
+        withinMs,
+        retryUnsent: true,
+      });
       if (taken === undefined && !wait) return undefined;
       taken ??= await client.until({
         topic: readyOf(queue),
@@ -178,16 +183,16 @@ export class Taker<Input, Result> {
           return event.id === id || (event.for !== undefined && agent !== undefined && this.#meets(agent, event.for));
         },
         everyMs: askAgainMs,
-        read: (over) => this.#ask(id, wish, { signal: over }),
+        read: (over) => this.#ask(id, request, { signal: over }),
         signal,
         deadline: withinMs === Number.POSITIVE_INFINITY ? undefined : { afterMs: until - clock.now(), error },
       });
       signal.throwIfAborted();
       return taken;
     } catch (thrown) {
-      sendAlone(wish);
+      sendAlone(request);
       isLeaving = true;
-      void this.#leave(id, wish).then(end);
+      void this.#leave(id, request).then(end);
       if (late !== undefined && thrown === late) return undefined;
       throw thrown;
     } finally {
@@ -196,18 +201,18 @@ export class Taker<Input, Result> {
   }
 
   /** Frees what the validators assigned to a take that was given up. They may run that take only after an outage. */
-  async #leave(id: string, { withinMs, leaseMs }: Wish): Promise<void> {
-    const patiently = { withinMs: Math.max(withinMs, leaseMs), retryUnsent: true };
+  async #leave(id: string, { withinMs, leaseMs }: TakeRequest): Promise<void> {
+    const retrying = { withinMs: Math.max(withinMs, leaseMs), retryUnsent: true };
     try {
-      await this.#tools.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, patiently);
+      await this.#tools.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, retrying);
     } catch (error) {
       this.onError(error);
     }
   }
 
-  async #ask(id: string, wish: Wish, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
+  async #ask(id: string, request: TakeRequest, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
     const { clock, epoch } = this.#tools;
-    const { agent, leaseMs, batch } = wish;
+    const { agent, leaseMs, batch } = request;
     let taken: Taken;
     try {
       await this.#parts.ensureLimits(within);
@@ -216,16 +221,16 @@ export class Taker<Input, Result> {
       const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
       const records = await (batch !== undefined
         ? this.#exchange(worker, batch, within)
-        : this.#takeOne({ ...worker, full: true }, wish.wait, within));
+        : this.#takeOne({ ...worker, full: true }, request.wait, within));
       taken = { id, records, lease };
     } catch (error) {
       // The results must not wait for as long as a worker does. They stay in the command, which frees their slots.
-      sendAlone(wish);
+      sendAlone(request);
       throw error;
     }
     if (taken.records.length === 0) return undefined;
     // The reply was slow. Repeating the command renews the lease, or reveals that the tasks are lost.
-    if (!isAgain && clock.now() - taken.lease.beganAt > leaseMs / 2) return this.#ask(id, wish, within, true);
+    if (!isAgain && clock.now() - taken.lease.beganAt > leaseMs / 2) return this.#ask(id, request, within, true);
     return taken;
   }
 
@@ -234,7 +239,7 @@ export class Taker<Input, Result> {
     const answer = await this.#tools.client.submit(command, within);
     // The store is so full that it admits nobody to the wait list. The worker can still poll.
     if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#takeOne(worker, false, within);
-    const record = accepted(answer, sentences);
+    const record = accepted(answer, errorMessages);
     return record === undefined ? [] : [parseReply(taskRecord, record)];
   }
 
@@ -243,7 +248,7 @@ export class Taker<Input, Result> {
     const answer = await this.#tools.client.submit({ kind: 'tasks.exchange', ...worker, ended, count }, within);
     // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
     const [losses, tasks] =
-      !answer.ok && reports.length > 0 ? [[], []] : parseReply(exchangeReply, accepted(answer, sentences));
+      !answer.ok && reports.length > 0 ? [[], []] : parseReply(exchangeReply, accepted(answer, errorMessages));
     reports.forEach((report, at) => {
       const reason = losses[at];
       if (at >= losses.length) report.settle();
@@ -252,7 +257,7 @@ export class Taker<Input, Result> {
     return tasks.map(([key, token, input, addedBy, number, rest]) => ({ key, token, input, addedBy, number, ...rest }));
   }
 
-  /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next in line. */
+  /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next. */
   async #criteriaFor(agent: AgentId, within: OrderingOptions): Promise<Uint8Array[]> {
     const query = { kind: 'tasks.criteria', queue: this.#fields.queue };
     const pages = this.#tools.client.pages(query, criteriaPage, ({ next }) => next, within);
@@ -267,14 +272,12 @@ export class Taker<Input, Result> {
   #meets(agent: AgentId, criteria: Uint8Array): boolean {
     const record = this.#tools.locate(agent) as AgentRecord | undefined;
     if (record === undefined) return false;
-    try {
-      return compileCriteria(decodeStored(criteria)).every((test) => test.holds(record));
-    } catch {
-      return false; // The criteria are invalid: another version or a malicious node added the task.
-    }
+    // The criteria are invalid if another version or a malicious node added the task.
+    const tests = attempt(() => compileCriteria(decodeStored(criteria)), isQuorateError);
+    return tests?.every((test) => test.holds(record)) ?? false;
   }
 }
 
-function sendAlone({ batch }: Wish): void {
+function sendAlone({ batch }: TakeRequest): void {
   for (const report of batch?.reports ?? []) report.settle();
 }

@@ -6,15 +6,15 @@ import { type Answer, done } from '../../machine/context.ts';
 import { renewed } from '../../machine/sessions.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxExchanged } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
 import { giveUp } from './dependencies.ts';
 import { freeSlot } from './limits.ts';
 import type { Queue } from './queue.ts';
+import { deadlineKey } from './queue.ts';
+import { nextTask } from './scheduler.ts';
 import { maxSteps, type TaskStore } from './store.ts';
 import { criteriaKey, lists, recordOf, type Task } from './task.ts';
 import { confirmMs, hold, regain, requeue } from './transitions.ts';
-import { nextTask } from './turns.ts';
-import { epochsOf, findWaiter, joinLine, leaveLine, roles, waiterAt, waitUntil, workers } from './workers.ts';
+import { addWaiter, epochsOf, findWaiter, removeWaiter, roles, waiterAt, waitUntil, workers } from './workers.ts';
 
 /** A suspect counts as begun only when its worker says so. */
 export const holderFor = ({ losses, maxLosses }: Task, holder: Holder): Holder =>
@@ -37,12 +37,12 @@ export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId)
   const task = taskFor(store, queue, ['', ...command.fits.map(criteriaKey)], holder);
   const waiter = findWaiter(rows, queue, holder);
   if (task !== undefined) {
-    if (waiter !== undefined) leaveLine(context, queue, waiter);
+    if (waiter !== undefined) removeWaiter(context, queue, waiter);
     hold(store, task, holderOf(task), leaseMs);
     return done(recordOf(rows, task, full));
   }
   if (waiter !== undefined) waitUntil(context, queue, waiter, context.time + waitMs);
-  else if (waitMs > 0) joinLine(context, queue, { ...holder, knows: false }, context.time + waitMs);
+  else if (waitMs > 0) addWaiter(context, queue, { ...holder, knows: false }, context.time + waitMs);
   return done();
 }
 
@@ -64,7 +64,7 @@ export function leave(store: TaskStore, { queue: name, id, token }: CommandOf<'l
   const queue = store.queue(name, node);
   for (const epoch of epochsOf(store.rows, node)) {
     const waiter = findWaiter(store.rows, queue, { node, epoch, id });
-    if (waiter !== undefined) leaveLine(store.context, queue, waiter);
+    if (waiter !== undefined) removeWaiter(store.context, queue, waiter);
     for (const number of store.holdings.heldBy(name, { node, epoch, id })) {
       const task = store.task(number) as Task;
       if ((token ?? task.token) === task.token && !startOver(store, task)) requeue(store, task);
@@ -75,9 +75,9 @@ export function leave(store: TaskStore, { queue: name, id, token }: CommandOf<'l
   return done();
 }
 
-export function endWait(store: TaskStore, queue: string, place: number): void {
-  const waiter = waiterAt(store.rows, queue, place);
-  if (waiter !== undefined) leaveLine(store.context, store.queue(queue), waiter);
+export function endWait(store: TaskStore, queue: string, position: number): void {
+  const waiter = waiterAt(store.rows, queue, position);
+  if (waiter !== undefined) removeWaiter(store.context, store.queue(queue), waiter);
 }
 
 export function endLease(store: TaskStore, task: Task, holder: Holder): void {

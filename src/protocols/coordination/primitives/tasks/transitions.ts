@@ -1,10 +1,10 @@
 /** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
 import { type Cause, type Holder, keepOpenMs, readyOf } from './commands.ts';
+import { noteAdded } from './deduplication.ts';
 import type { Queue } from './queue.ts';
-import { noteAdded } from './sent.ts';
 import type { Changes, TaskStore } from './store.ts';
 import { successors, type Task } from './task.ts';
-import { leaveLine, nextWaiter, type Waiter } from './workers.ts';
+import { nextWaiter, removeWaiter, type Waiter } from './workers.ts';
 
 /** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
 export const confirmMs = 2_000;
@@ -20,7 +20,7 @@ export function requeue(store: TaskStore, task: Task, changes: Changes = {}): vo
   else if (notBefore > context.time) free('waiting', notBefore);
   else if (task.questionBy !== undefined) free('asking', context.time + keepOpenMs);
   // `assignAll` or `take` decides when it begins.
-  else if (task.group !== undefined || queue.terms.limits || queue.terms.isPaused) free('ready');
+  else if (task.group !== undefined || queue.config.limits || queue.config.isPaused) free('ready');
   else if (task.for !== undefined) {
     free('ready');
     context.emit(readyOf(task.queue), { for: task.for });
@@ -32,7 +32,7 @@ export function requeue(store: TaskStore, task: Task, changes: Changes = {}): vo
 }
 
 export function assign(store: TaskStore, queue: Queue, waiter: Waiter, task: Task, changes: Changes = {}): void {
-  leaveLine(store.context, queue, waiter);
+  removeWaiter(store.context, queue, waiter);
   hold(store, task, waiter.holder, confirmMs, changes);
   store.context.emit(readyOf(task.queue), { id: waiter.holder.id });
 }

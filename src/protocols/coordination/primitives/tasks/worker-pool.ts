@@ -24,13 +24,13 @@ const maxReportBytes = 24 * 1024;
 /** Working off this many tasks takes a validator longer than the shortest timer. */
 const leastStaggered = 16;
 /** How long a lost task keeps its slot if its work goes on, in milliseconds. As in `hasLeft`. */
-const heedMs = 5_000;
+const abortGraceMs = 5_000;
 
 export interface PoolParts<Input, Result> {
   readonly tools: CoordinationTools;
   readonly taker: Taker<Input, Result>;
   readonly handler: (task: HeldTask<Input, Result>) => Result | PromiseLike<Result>;
-  readonly terms: TakeOptions;
+  readonly takeOptions: TakeOptions;
   readonly leaseMs: number;
   readonly concurrency: number;
   readonly signal: AbortSignal | undefined;
@@ -72,12 +72,12 @@ export class WorkerPool<Input, Result> implements Slots {
     this.#over.addEventListener('abort', stir);
     for (;;) {
       // Tasks that end in the same turn have done so before the loop goes on.
-      const stirred = new Promise<void>((resolve) => {
+      const woken = new Promise<void>((resolve) => {
         this.#stir = resolve;
       });
       if (!this.#over.aborted) this.#fill();
       else if (this.#windDown()) break;
-      await stirred;
+      await woken;
       await turns.wait();
     }
     this.#over.removeEventListener('abort', stir);
@@ -101,7 +101,7 @@ export class WorkerPool<Input, Result> implements Slots {
     if (!this.#open.has(task)) return;
     this.#open.set(
       task,
-      this.#parts.tools.clock.after(heedMs, () => this.#free(task)),
+      this.#parts.tools.clock.after(abortGraceMs, () => this.#free(task)),
     );
   }
 
@@ -157,13 +157,13 @@ export class WorkerPool<Input, Result> implements Slots {
 
   /** Sends an exchange, or without a batch waits for one task. */
   async #take(batch: Batch | undefined): Promise<void> {
-    const { taker, terms, concurrency } = this.#parts;
+    const { taker, takeOptions, concurrency } = this.#parts;
     const slots = batch === undefined ? 1 : Math.max(batch.count, batch.reports.length);
     this.#asked += slots;
     if (batch === undefined) this.#isWaiting = true;
     else this.#exchanges += 1;
     try {
-      const tasks = await taker.takeFor(this, terms, batch, this.#over);
+      const tasks = await taker.takeFor(this, takeOptions, batch, this.#over);
       const isShort = tasks.length < (batch?.count ?? 1);
       this.#credit = isShort ? 0 : Math.min(concurrency, this.#credit + 2 * tasks.length);
       for (const task of tasks) this.#start(task);

@@ -3,13 +3,13 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
 import type { Holder } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
 import type { Queue } from './queue.ts';
+import { deadlineKey } from './queue.ts';
 import { type PackedHolder, packHolder, unpackHolder } from './task.ts';
 
 /** A worker in the wait list of a queue. */
 export interface Waiter {
-  readonly place: number;
+  readonly position: number;
   readonly holder: Holder;
   readonly until: number;
 }
@@ -18,14 +18,14 @@ export interface Waiter {
 export const roles = { waits: 0, holds: 1, stops: 2 };
 
 /**
- * `number` is the worker's place in the wait list, the end of its lease, or the token of its cancelled task. Only a row
+ * `number` is the worker's position in the wait list, the end of its lease, or the token of its cancelled task. Only a row
  * of held tasks has a `band`, and their numbers as its value: see `holdings.ts`.
  */
 export type WorkerKey =
   | [node: NodeId, epoch: number, queue: string, role: number, id: string, number: number]
   | [node: NodeId, epoch: number, queue: string, role: number, id: string, number: number, band: number];
 export const workers = table<WorkerKey, true | readonly number[]>('tasks.worker');
-const line = table<[queue: string, place: number], readonly [PackedHolder, until: number]>('tasks.line');
+const waitList = table<[queue: string, position: number], readonly [PackedHolder, until: number]>('tasks.line');
 
 /** A node has one process at a time. Late commands of earlier ones may bring back a few. */
 const maxEpochs = 4;
@@ -44,9 +44,9 @@ export function epochsOf(rows: RowReader, node: NodeId): number[] {
   return epochs;
 }
 
-export function waiterAt(rows: RowReader, queue: string, place: number): Waiter | undefined {
-  const row = rows.get(line, [queue, place]);
-  return row && { place, holder: unpackHolder(row[0]), until: row[1] };
+export function waiterAt(rows: RowReader, queue: string, position: number): Waiter | undefined {
+  const row = rows.get(waitList, [queue, position]);
+  return row && { position, holder: unpackHolder(row[0]), until: row[1] };
 }
 
 export function findWaiter(rows: RowReader, queue: Queue, { node, epoch, id }: Worker): Waiter | undefined {
@@ -58,16 +58,16 @@ export function findWaiter(rows: RowReader, queue: Queue, { node, epoch, id }: W
 export function nextWaiter(context: RowContext, queue: Queue): Waiter | undefined {
   if (!queue.hasWaiters) return undefined;
   let skipped = 0;
-  for (const [[, place], [holder, until]] of context.rows.range(line, [queue.name])) {
-    const waiter = { place, holder: unpackHolder(holder), until };
+  for (const [[, position], [holder, until]] of context.rows.range(waitList, [queue.name])) {
+    const waiter = { position, holder: unpackHolder(holder), until };
     if (until > context.time || skipped++ === maxSkipped) return waiter;
-    leaveLine(context, queue, waiter);
+    removeWaiter(context, queue, waiter);
   }
   return undefined;
 }
 
-export function joinLine(context: RowContext, queue: Queue, holder: Holder, until: number): void {
-  const waiter = { place: queue.addWaiter(), holder, until };
+export function addWaiter(context: RowContext, queue: Queue, holder: Holder, until: number): void {
+  const waiter = { position: queue.addWaiter(), holder, until };
   context.rows.put(workers, waitingKey(queue, waiter), true, { node: holder.node, name: queue.name });
   putWaiter(context, queue, waiter);
 }
@@ -77,24 +77,24 @@ export function waitUntil(context: RowContext, queue: Queue, waiter: Waiter, unt
   putWaiter(context, queue, { ...waiter, until });
 }
 
-export function leaveLine(context: RowContext, queue: Queue, waiter: Waiter): void {
+export function removeWaiter(context: RowContext, queue: Queue, waiter: Waiter): void {
   queue.removeWaiter();
   context.rows.delete(workers, waitingKey(queue, waiter));
-  context.rows.delete(line, [queue.name, waiter.place]);
+  context.rows.delete(waitList, [queue.name, waiter.position]);
   context.unschedule(endOf(queue, waiter));
 }
 
 function putWaiter(context: RowContext, queue: Queue, waiter: Waiter): void {
   const payer = { node: waiter.holder.node, name: queue.name };
-  context.rows.put(line, [queue.name, waiter.place], [packHolder(waiter.holder), waiter.until], payer);
+  context.rows.put(waitList, [queue.name, waiter.position], [packHolder(waiter.holder), waiter.until], payer);
   context.schedule(endOf(queue, waiter), payer);
 }
 
-const waitingKey = ({ name }: Queue, { holder: { node, epoch, id }, place }: Waiter) =>
-  [node, epoch, name, roles.waits, id, place] satisfies [NodeId, number, string, number, string, number];
+const waitingKey = ({ name }: Queue, { holder: { node, epoch, id }, position }: Waiter) =>
+  [node, epoch, name, roles.waits, id, position] satisfies [NodeId, number, string, number, string, number];
 
-const endOf = ({ name }: Queue, { place, until }: Waiter): RowDeadline => ({
+const endOf = ({ name }: Queue, { position, until }: Waiter): RowDeadline => ({
   at: until,
-  key: deadlineKey('waiter', place, name),
+  key: deadlineKey('waiter', position, name),
   kind: 'timer',
 });

@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
-import { deadlineKey } from './deadlines.ts';
+import { deadlineKey } from './queue.ts';
 import type { Task } from './task.ts';
 
 type Sequence = readonly [epoch: number, count: number];

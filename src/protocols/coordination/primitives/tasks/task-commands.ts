@@ -1,12 +1,13 @@
-/** The commands that only the holder of a task may send. */
+/** The commands that change one task: those of its holder, and those that any node may send. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import { renewed } from '../../machine/sessions.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxBackoffMs } from './commands.ts';
-import { fail, finish } from './dependencies.ts';
-import { ask, forgetQuestions, takeNote } from './questions.ts';
+import { cancel, fail, finish, spreadFrom } from './dependencies.ts';
+import { keepSlot } from './limits.ts';
+import { answer, ask, forgetQuestions, takeNote } from './questions.ts';
 import { refused } from './refusals.ts';
 import type { Changes, TaskStore } from './store.ts';
 import { lose } from './taking.ts';
@@ -104,4 +105,23 @@ function giveBack(store: TaskStore, task: Task, command: CommandOf<'giveBack'>, 
   // Delay the task if no worker is waiting. Otherwise the same worker would take it again immediately.
   const goesOn = task.questionBy !== undefined || nextWaiter(context, store.queue(task.queue)) !== undefined;
   requeue(store, task, goesOn ? {} : { notBefore: context.time + Math.min(task.backoffMs, givenBackMs) });
+}
+
+/** Answers, cancels or retries a task. Any node may do that. */
+export function manage(store: TaskStore, command: CommandOf<'answer' | 'cancel' | 'retry'>, node: NodeId): Answer {
+  const task = store.find(command.queue, command.key);
+  if (task === undefined || task.state === 'cancelled' || task.state === 'done') return done(false);
+  if (command.kind === 'tasks.answer') return answer(store, task, command, node);
+  if (command.kind === 'tasks.cancel') {
+    keepSlot(store, task);
+    cancel(store, task);
+    return done(true);
+  }
+  const hasFailed = task.state === 'failed' && task.after.length === 0;
+  if (!hasFailed && task.holder === undefined) return done(false);
+  if (startOver(store, task)) return done(true);
+  forgetQuestions(store, task);
+  requeue(store, task, { failures: 0, losses: 0, notBefore: 0 });
+  if (hasFailed) spreadFrom(store, task);
+  return done(true);
 }

@@ -1,7 +1,7 @@
 /** Which task begins next: the highest priority, then the group whose turn it is, then that group's oldest task. */
 import { readyOf } from './commands.ts';
-import { deadlineKey } from './deadlines.ts';
 import type { Queue } from './queue.ts';
+import { deadlineKey } from './queue.ts';
 import { maxSteps, type TaskStore } from './store.ts';
 import { heads, lists, ready, shelfOf, type Task } from './task.ts';
 import { assign } from './transitions.ts';
@@ -21,7 +21,7 @@ const earliest = (...all: readonly (Candidate | undefined)[]): Candidate | undef
 
 /** Returns the task that may begin next, among those with these criteria. */
 export function nextTask(store: TaskStore, queue: Queue, criteria: readonly string[]): Task | undefined {
-  const { isPaused, isAdopting, review } = queue.terms;
+  const { isPaused, isAdopting, review } = queue.config;
   if (isPaused || isAdopting) return undefined;
   store.settleGroups();
   for (;;) {
@@ -46,7 +46,7 @@ function firstReady(store: TaskStore, queue: Queue, criteria: readonly string[])
     });
   const loose = earliest(plain && { number: plain.number, rank: 0, turn: plain.turn }, ...firstsOf(lists.ready));
   // The tasks without a group share one turn.
-  const shared = loose && { ...loose, turn: Math.max(loose.turn, queue.terms.turn ?? 0) };
+  const shared = loose && { ...loose, turn: Math.max(loose.turn, queue.config.turn ?? 0) };
   const first = earliest(shared, ...firstsOf(lists.grouped));
   return first && store.task(first.number);
 }
@@ -56,7 +56,7 @@ export function assignAll(store: TaskStore): void {
   const { context } = store;
   let left = maxAssigned;
   for (const queue of store.queues) {
-    while (queue.isStirred && queue.hasWaiters) {
+    while (queue.needsAssigning && queue.hasWaiters) {
       if (left-- <= 0) {
         context.schedule({ at: context.time, key: deadlineKey('assign', 0, queue.name), kind: 'timer' }, queue.payer);
         break;
@@ -71,7 +71,7 @@ export function assignAll(store: TaskStore): void {
 
 /** Wakes the workers of a queue in which no task could begin. Those with further criteria notice when they poll. */
 export function wake(store: TaskStore, queue: Queue): void {
-  queue.isStirred = true;
+  queue.needsAssigning = true;
   if (!queue.hasWaiters) return;
   store.settleGroups();
   for (const [, criteria] of store.rows.range(heads, [queue.name]).take(maxSteps))

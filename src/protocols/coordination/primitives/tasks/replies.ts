@@ -8,7 +8,7 @@ import type { TaskInfo } from './tasks.ts';
 /** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
 export const askAgainMs = 10_000;
 
-export const sentences: ErrorMessages = {
+export const errorMessages: ErrorMessages = {
   NOT_FOUND: ({ key }) =>
     `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
   ALREADY_EXISTS: ({ key, reason }) =>

@@ -5,28 +5,28 @@ import type { CoordinationTools } from '../../client/tools.ts';
 import type { TakenTask } from './commands.ts';
 
 /** How long a suspect may keep a worker from other tasks. */
-const patienceMs = 250;
+const maxGateWaitMs = 250;
 
 type Suspect = Pick<NonNullable<TakenTask[5]>, 'losses' | 'maxLosses'>;
 
-export class Trial {
+export class CrashIsolation {
   readonly #tools: CoordinationTools;
   readonly #record: Suspect;
-  readonly #tell: (begun: boolean) => Promise<void>;
+  readonly #recordBegun: (begun: boolean) => Promise<void>;
   readonly #over = new AbortController();
-  #pass: Disposable | undefined;
+  #permit: Disposable | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
-  /** `tell` records with the validators whether the work is under way. */
-  constructor(tools: CoordinationTools, record: Suspect, tell: (begun: boolean) => Promise<void>) {
+  /** `recordBegun` records with the validators whether the work is under way. */
+  constructor(tools: CoordinationTools, record: Suspect, recordBegun: (begun: boolean) => Promise<void>) {
     this.#tools = tools;
     this.#record = record;
-    this.#tell = tell;
+    this.#recordBegun = recordBegun;
   }
 
   /** Resolves with false if other suspects are in the way. */
   async begin(signal: AbortSignal): Promise<boolean> {
-    using late = new Deadline(this.#tools.clock, patienceMs);
+    using late = new Deadline(this.#tools.clock, maxGateWaitMs);
     try {
       await this.#enter(firstOf(signal, late.signal));
       return true;
@@ -37,17 +37,17 @@ export class Trial {
   }
 
   /** Lets other suspects run while this one only waits. */
-  rest(): Promise<void> {
-    return this.#inTurn(async () => {
-      if (this.#pass === undefined) return;
-      await this.#tell(false);
+  suspend(): Promise<void> {
+    return this.#serialized(async () => {
+      if (this.#permit === undefined) return;
+      await this.#recordBegun(false);
       this.#leave();
     });
   }
 
   resume(): Promise<void> {
-    return this.#inTurn(async () => {
-      if (this.#pass === undefined) await this.#enter();
+    return this.#serialized(async () => {
+      if (this.#permit === undefined) await this.#enter();
     });
   }
 
@@ -59,18 +59,18 @@ export class Trial {
   async #enter(signal?: AbortSignal): Promise<void> {
     const { losses = 0, maxLosses = usualMaxLosses } = this.#record;
     const over = this.#over.signal;
-    this.#pass = await this.#tools.suspects.enter(losses, maxLosses, firstOf(over, signal));
+    this.#permit = await this.#tools.suspects.enter(losses, maxLosses, firstOf(over, signal));
     if (over.aborted) this.#leave();
     over.throwIfAborted();
-    await this.#tell(true);
+    await this.#recordBegun(true);
   }
 
   #leave(): void {
-    this.#pass?.[Symbol.dispose]();
-    this.#pass = undefined;
+    this.#permit?.[Symbol.dispose]();
+    this.#permit = undefined;
   }
 
-  #inTurn(step: () => Promise<void>): Promise<void> {
+  #serialized(step: () => Promise<void>): Promise<void> {
     const stepped = this.#last.then(step);
     this.#last = Promise.allSettled([stepped]);
     return stepped;
