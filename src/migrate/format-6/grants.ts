@@ -42,7 +42,7 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 
 const maxGrants = 50_000;
 const maxGrantsPerNode = 4_096;
-const maxEndings = 20_000;
+const maxEndingsInAll = 20_000;
 
 const grantRow = row({
   node: knownNode,
@@ -176,7 +176,7 @@ class Endings {
     this.#byNode.set(node, keys.add(key));
     this.#all.set(key, [node, how, at]);
     if (keys.size > maxEndingsPerNode) this.#delete(keys.values().next().value as string);
-    if (this.#all.size > maxEndings) this.#delete(this.#all.keys().next().value as string);
+    if (this.#all.size > maxEndingsInAll) this.#delete(this.#all.keys().next().value as string);
   }
 
   forgetOld(time: number): void {
