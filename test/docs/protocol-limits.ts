@@ -191,7 +191,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['time-out for each address', 'knockMs'],
   ],
   'docs/protocol/registry.md': [
-    ['agent id', 'maxIdBytes', 'readFields'],
+    ['agent id', 'maxIdBytes', 'Health'],
     ['capability, kind, zone, version', 'maxLabelBytes'],
     ['capabilities of an agent', 'maxCapabilities'],
     ['description of an agent', 'maxDescriptionBytes'],
