@@ -10,7 +10,6 @@ import type { HeldPart } from '../../protocols/replication/held-part.ts';
 import type { Replication } from '../../protocols/replication/replication.ts';
 import type { RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
-import type { Departures } from '../modes/departures.ts';
 import type { Assembly } from '../parts.ts';
 
 /** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
@@ -22,7 +21,7 @@ interface FeedParts {
   /** The feeds that this node replicates. Undefined if it replicates all. */
   readonly held: HeldPart | undefined;
   readonly refusals: RefusalCounts;
-  readonly makeRoom: Departures['makeRoom'];
+  readonly makeRoom: () => boolean;
 }
 
 export function openFeeds<Custom>(
