@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { createMesh } from '../../src/index.ts';
+import { quiet } from '../mesh/mesh-nodes.ts';
 
 it('disposes of an agent whose call takes longer than stopTimeoutMs', async () => {
   await using mesh = await createMesh();
@@ -17,6 +18,29 @@ it('disposes of an agent whose call takes longer than stopTimeoutMs', async () =
   answer.resolve();
   expect(dispose).toHaveBeenCalledOnce();
 });
+
+it.each([{}, { consistency: 'strong' }, { idleMs: 60_000 }] as const)(
+  'with %j, a slow factory fails the start, and its late agent is disposed of',
+  async (options) => {
+    await using mesh = await createMesh({ logger: quiet });
+    const [late, disposed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+    mesh.agents.define(
+      'slow',
+      async ({ signal }) => {
+        await late.promise;
+        return { ask: () => 1, [Symbol.asyncDispose]: async () => disposed.resolve(signal.aborted) };
+      },
+      { ...options, startTimeoutMs: 1, maxFailures: 0 },
+    );
+    await expect(mesh.agents.start('slow', { id: 'slow/ada' })).rejects.toMatchObject({
+      code: 'AGENT_FAILED',
+      message: expect.stringContaining('took longer than startTimeoutMs'),
+    });
+    late.resolve();
+    expect(await disposed.promise).toBe(true);
+    expect(mesh.registry.lookup('slow/ada')).toBeUndefined();
+  },
+);
 
 it('refuses a missing key, a kind that is not a name, and an unknown option', async () => {
   await using mesh = await createMesh();

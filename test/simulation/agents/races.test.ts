@@ -16,6 +16,18 @@ it('of two moves at the same moment one is told so', async () => {
   ]);
 });
 
+it('a move back at once is carried out, also if the caller has seen the registration before the spec', async () => {
+  await using mesh = await bank(5);
+  const [caller, ...hosts] = mesh.nodes as [Mesh, ...Mesh[]];
+  await caller.agents.start('account', { id: 'x' });
+  const route = [0, 1, 0, 2, 0, 3, 1, 3, 2, 3, 2, 1];
+  for (const index of [...route, ...route]) {
+    const { id: to } = hosts[index] as Mesh;
+    await caller.agents.move('x', { to });
+    expect(caller.registry.lookup('x')?.node).toBe(to);
+  }
+});
+
 it('agents that must be apart are, also when many nodes place them at once', async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 6, seed: 3 });
   for (const node of mesh.nodes) node.agents.define('solo', () => () => 1, { placement: { apart: ['solo'] } });
