@@ -144,19 +144,19 @@ function shrunk(thrown: Thrown, limits: Limits): Thrown {
 }
 
 /** The number of errors that may still be added. */
-interface Allowance {
+interface ErrorBudget {
   left: number;
 }
 
-function describeChain(thrown: unknown, allowance: Allowance): Thrown {
+function describeChain(thrown: unknown, budget: ErrorBudget): Thrown {
   const chain = chainOf(thrown);
   // A long chain loses its middle, because the last cause is usually the reason.
-  const head = Math.ceil(allowance.left / 2);
-  const isCut = chain.length > allowance.left;
-  if (isCut) chain.splice(head, chain.length - allowance.left);
-  allowance.left -= chain.length;
+  const head = Math.ceil(budget.left / 2);
+  const isCut = chain.length > budget.left;
+  if (isCut) chain.splice(head, chain.length - budget.left);
+  budget.left -= chain.length;
   return chain
-    .map((link, index) => describeLink(link, allowance, isCut && index === head - 1))
+    .map((link, index) => describeLink(link, budget, isCut && index === head - 1))
     .reduceRight((cause, link) => ({ ...link, cause }));
 }
 
@@ -164,7 +164,7 @@ function describeChain(thrown: unknown, allowance: Allowance): Thrown {
 const isReserved = (name: string): boolean =>
   name in Object.prototype || ['name', 'message', 'stack', 'cause', 'toJSON'].includes(name);
 
-function describeLink(link: unknown, allowance: Allowance, isCut: boolean): Thrown {
+function describeLink(link: unknown, budget: ErrorBudget, isCut: boolean): Thrown {
   if (!isError(link) && !isPlain(link)) {
     return { name: 'Error', message: cutText(messageOf(link), maxMessage), ...(isCut && { fields: { [gap]: true } }) };
   }
@@ -174,7 +174,7 @@ function describeLink(link: unknown, allowance: Allowance, isCut: boolean): Thro
   const members = membersOf(link, known);
   const errors: Thrown[] = [];
   for (const member of members?.slice(0, maxSiblings) ?? []) {
-    if (allowance.left > 0) errors.push(describeChain(member, allowance));
+    if (budget.left > 0) errors.push(describeChain(member, budget));
   }
   const names = new Set(keysOf(link).filter((key) => !isReserved(key)));
   if (typeof code === 'string') names.delete('code');
@@ -226,8 +226,8 @@ export const thrownIn = (value: unknown): Thrown => describeThrown(revive(value,
  */
 export const reviveThrown = (thrown: Thrown): Error => revive(thrown, { left: maxErrors });
 
-function revive(value: unknown, allowance: Allowance): Error {
-  allowance.left -= 1;
+function revive(value: unknown, budget: ErrorBudget): Error {
+  budget.left -= 1;
   const text = (key: string): string | undefined => {
     const found = fieldOf(value, key);
     return typeof found === 'string' ? found : undefined;
@@ -250,9 +250,9 @@ function revive(value: unknown, allowance: Allowance): Error {
   // The frames of this function would point to the wrong place.
   define('stack', headOf(name, message), false);
   const cause = fieldOf(value, 'cause');
-  if (cause !== undefined && allowance.left > 0) define('cause', revive(cause, allowance), false);
+  if (cause !== undefined && budget.left > 0) define('cause', revive(cause, budget), false);
   const errors = (firstOf(fieldOf(value, 'errors'), maxSiblings + 1) ?? []).flatMap((member) =>
-    allowance.left > 0 ? [revive(member, allowance)] : [],
+    budget.left > 0 ? [revive(member, budget)] : [],
   );
   if (errors.length > 0) define('errors', errors, false);
   return error;

@@ -3,7 +3,7 @@
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import type { ControlClient } from '../control/client.ts';
 import { numberFrom, option } from '../control/field.ts';
-import { acquire, type Wanted } from '../control/shell/acquire.ts';
+import { type AcquireRequest, acquire } from '../control/shell/acquire.ts';
 import { chooseNode } from '../control/shell/running-node.ts';
 import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
@@ -30,7 +30,7 @@ token protects the resource then.`;
 /** Resolves with the exit code of the command. */
 export async function runHolding(
   { node, ...shell }: CommandContext,
-  wanted: Wanted,
+  wanted: AcquireRequest,
   program: readonly string[],
   killAfter: number,
 ): Promise<number> {
@@ -48,7 +48,7 @@ export async function runHolding(
 async function hold(
   { terminal, interrupted }: Shell,
   client: ControlClient,
-  wanted: Wanted,
+  wanted: AcquireRequest,
   [program = '', ...args]: readonly string[],
   killAfter: number,
 ): Promise<number> {

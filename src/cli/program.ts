@@ -1,5 +1,7 @@
 /** Assembles all commands into one program, and runs it. */
 
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Command, CommanderError } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
@@ -8,7 +10,6 @@ import { groups, operationsByHeading } from '../control/operations.ts';
 import { networkKeyVariable } from '../control/shell/network-key.ts';
 import type { Terminal } from '../control/shell/terminal.ts';
 import { currentLine } from '../deprecated/command-line.ts';
-import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover, restore } from './commands/backup.ts';
@@ -22,9 +23,9 @@ import { repo } from './commands/repo.ts';
 import { top } from './commands/top.ts';
 import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
-import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
 import { checkArguments } from './input.ts';
+import { asking } from './operation-command.ts';
 import { reportError } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
@@ -157,3 +158,21 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
   }
   return code;
 }
+
+/** The location of docs/errors.md relative to the sources, and relative to the built package. */
+const errorDocs = ['../../docs/errors.md', '../docs/errors.md'].map((path) => join(import.meta.dirname, path));
+
+/** Returns the section of docs/errors.md for `quorate help NO_QUORUM`, or undefined if `word` is not an error code, in upper or lower case. */
+function errorHelp(word: string): string | undefined {
+  const code = word.toUpperCase().replaceAll('-', '_');
+  const file = errorDocs.find((path) => existsSync(path));
+  if (file === undefined || !/^[A-Z]+(_[A-Z]+)*$/.test(code)) return undefined;
+  const [, text] = new RegExp(`^### ${code}\\n([^]*?)\\n(?=#|$(?![^]))`, 'm').exec(readFileSync(file, 'utf8')) ?? [];
+  return text === undefined ? undefined : `${code}\n\n${withoutMarkup(text).trim()}\n`;
+}
+
+const withoutMarkup = (markdown: string): string =>
+  markdown
+    .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+    .replaceAll('**', '')
+    .replace(/^\| ---.*\n/gm, '');

@@ -8,7 +8,7 @@ import type {
   Auctions,
 } from '../protocols/coordination/primitives/auctions/auctions.ts';
 import { readAuctionCertificate } from '../protocols/coordination/primitives/auctions/statement.ts';
-import { type AgentNode, failure, generousMs, type MeshSubject, suite, three, wrongFields } from './suite.ts';
+import { type AgentNode, failure, longTimeout, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 
 export interface AuctionNode extends AgentNode {
   readonly id: NodeId;
@@ -17,12 +17,17 @@ export interface AuctionNode extends AgentNode {
 
 /** Long enough for several bids on a busy machine. */
 const bidMs = 3_000;
-const patient = { timeoutMs: generousMs };
-const sealed = { resource: { gpu: 7 }, mechanism: 'sealedBidSecondPrice', reserve: 100, bidMs, ...patient } as const;
-const english = { resource: 'gpu', mechanism: 'english', reserve: 100, increment: 10, bidMs, ...patient } as const;
+const sealed = {
+  resource: { gpu: 7 },
+  mechanism: 'sealedBidSecondPrice',
+  reserve: 100,
+  bidMs,
+  ...longTimeout,
+} as const;
+const english = { resource: 'gpu', mechanism: 'english', reserve: 100, increment: 10, bidMs, ...longTimeout } as const;
 /** The price first falls after an hour, so it stays constant during a case. */
 const falling = { startPrice: 500, reserve: 0, stepBy: 500, stepMs: 3_600_000 };
-const dutch = { resource: 'gpu', mechanism: 'dutch', ...falling, ...patient } as const;
+const dutch = { resource: 'gpu', mechanism: 'dutch', ...falling, ...longTimeout } as const;
 
 const names = ['bidder-0', 'bidder-1', 'bidder-2'] as const;
 
@@ -35,7 +40,7 @@ async function bidders(subject: MeshSubject<AuctionNode>): Promise<[AuctionNode,
 
 /** Returns the auction as each node sees it. */
 const join = (nodes: readonly AuctionNode[], id: string): Promise<Auction[]> =>
-  Promise.all(nodes.map(({ coordination }) => coordination.joinAuction(id, patient)));
+  Promise.all(nodes.map(({ coordination }) => coordination.joinAuction(id, longTimeout)));
 
 /**
  * Opens an auction on the first node, and bids `amounts[n]` from node n. Returns the winner's index and the price, or
@@ -50,10 +55,10 @@ async function run(
   const auctions = await join(nodes, id);
   // Bid sequentially, because the earlier of two equal bids wins.
   for (const [n, amount] of amounts.entries()) {
-    const receipt = await auctions[n]?.bid(amount, { as: names[n] as string, ...patient });
+    const receipt = await auctions[n]?.bid(amount, { as: names[n] as string, ...longTimeout });
     assert.deepEqual([receipt?.agent, receipt?.node], [names[n], nodes[n]?.id]);
   }
-  const [result, ...others] = await Promise.all(auctions.map((auction) => auction.result(patient)));
+  const [result, ...others] = await Promise.all(auctions.map((auction) => auction.result(longTimeout)));
   for (const other of others) assert.deepEqual(other, result, 'everybody sees the same result');
   const { winner, sold, price, token, unrevealed } = result ?? assert.fail();
   assert.deepEqual(unrevealed, []);
@@ -84,12 +89,12 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const nodes = await bidders(subject);
     const { id } = await nodes[0].coordination.auction(english);
     const [first, second] = (await join(nodes, id)) as [Auction, Auction];
-    await first.bid(100, { as: 'bidder-0', ...patient });
-    await failure('CONFLICT', second.bid(109, { as: 'bidder-1', ...patient }), { minimum: 110 });
-    await second.bid(110, { as: 'bidder-1', ...patient });
-    const { winner, price } = await first.result(patient);
+    await first.bid(100, { as: 'bidder-0', ...longTimeout });
+    await failure('CONFLICT', second.bid(109, { as: 'bidder-1', ...longTimeout }), { minimum: 110 });
+    await second.bid(110, { as: 'bidder-1', ...longTimeout });
+    const { winner, price } = await first.result(longTimeout);
     assert.deepEqual([winner?.agent, price], ['bidder-1', 110]);
-    const late = first.bid(500, { as: 'bidder-0', ...patient });
+    const late = first.bid(500, { as: 'bidder-0', ...longTimeout });
     await failure('NOT_PERMITTED', late, { reason: 'bidding-is-over' });
   },
 
@@ -97,13 +102,13 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const nodes = await bidders(subject);
     const { id } = await nodes[0].coordination.auction(dutch);
     const auctions = await join(nodes, id);
-    await failure('CONFLICT', auctions[0]?.bid(499, { as: 'bidder-0', ...patient }) ?? assert.fail());
-    const bids = auctions.map((auction, n) => auction.bid(900, { as: names[n] as string, ...patient }));
+    await failure('CONFLICT', auctions[0]?.bid(499, { as: 'bidder-0', ...longTimeout }) ?? assert.fail());
+    const bids = auctions.map((auction, n) => auction.bid(900, { as: names[n] as string, ...longTimeout }));
     const tries = await Promise.allSettled(bids);
     const taken = names.filter((_, n) => tries[n]?.status === 'fulfilled');
     assert.equal(taken.length, 1);
     for (const auction of auctions) {
-      const result = await auction.result(patient);
+      const result = await auction.result(longTimeout);
       assert.deepEqual([result.winner?.agent, result.price, result.bids.length], [taken[0], 500, 1]);
     }
   },
@@ -112,8 +117,8 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     let last = 0;
     for (const [n, { coordination }] of (await bidders(subject)).entries()) {
       const auction = await coordination.auction(dutch);
-      await auction.bid(500, { as: names[n] as string, ...patient });
-      const { token = 0 } = await auction.result(patient);
+      await auction.bid(500, { as: names[n] as string, ...longTimeout });
+      const { token = 0 } = await auction.result(longTimeout);
       assert.ok(token > last);
       last = token;
     }
@@ -123,10 +128,10 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction({ ...dutch, bidders: ['bidder-1'] });
     assert.deepEqual(auction.terms.bidders, [{ agent: 'bidder-1', node: b.id }]);
-    await failure('NOT_PERMITTED', auction.bid(500, { as: 'bidder-0', ...patient }), { reason: 'not-invited' });
+    await failure('NOT_PERMITTED', auction.bid(500, { as: 'bidder-0', ...longTimeout }), { reason: 'not-invited' });
     await failure('NOT_FOUND', a.coordination.auction({ ...dutch, bidders: ['nobody'] }));
-    const there = await b.coordination.joinAuction(auction.id, patient);
-    await there.bid(500, { as: 'bidder-1', ...patient });
+    const there = await b.coordination.joinAuction(auction.id, longTimeout);
+    await there.bid(500, { as: 'bidder-1', ...longTimeout });
   },
 
   'reusing an id joins the auction if the terms match, and is rejected otherwise': async (subject) => {
@@ -135,9 +140,9 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const [one, other] = await Promise.all([a.auction(named), b.auction(named)]);
     assert.deepEqual(one.terms, other.terms);
     await failure('ALREADY_EXISTS', b.auction({ ...named, stepBy: 1 }), { id: 'gpu' });
-    await failure('NOT_FOUND', a.joinAuction('nothing', patient));
-    await failure('NOT_FOUND', a.inspectAuction('nothing', patient));
-    const open = await b.openAuctions(patient);
+    await failure('NOT_FOUND', a.joinAuction('nothing', longTimeout));
+    await failure('NOT_FOUND', a.inspectAuction('nothing', longTimeout));
+    const open = await b.openAuctions(longTimeout);
     const [{ id, mechanism, phase, named: isNamed } = assert.fail()] = open;
     assert.deepEqual([open.length, id, mechanism, phase, isNamed], [1, 'gpu', 'dutch', 'bidding', false]);
   },
@@ -147,11 +152,11 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const wrong = await failure('INVALID_ARGUMENT', coordination.auction({ ...sealed, bidMs: 0, reserve: 0.5 }));
     assert.deepEqual(wrongFields(wrong), ['bidMs', 'reserve']);
     await failure('INVALID_ARGUMENT', coordination.auction({ ...dutch, reserve: 501 }));
-    assert.deepEqual(await coordination.openAuctions(patient), []);
+    assert.deepEqual(await coordination.openAuctions(longTimeout), []);
     await node.register('bidder-0');
     const auction = await coordination.auction(dutch);
     for (const amount of [-1, 0.5, Number.NaN, 2 ** 53]) {
-      await failure('INVALID_ARGUMENT', auction.bid(amount, { as: 'bidder-0', ...patient }));
+      await failure('INVALID_ARGUMENT', auction.bid(amount, { as: 'bidder-0', ...longTimeout }));
     }
   },
 
@@ -165,7 +170,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
       coordination.auction({ ...sealed, bidders: ['bidder-1', 'bidder-2'] }),
       coordination.auction(sealed),
     ]);
-    const results = await Promise.all(auctions.map((auction) => auction.result(patient)));
+    const results = await Promise.all(auctions.map((auction) => auction.result(longTimeout)));
     const seen = results.map(({ winner, price, bids }) => [winner?.agent, price, bids.length]);
     assert.deepEqual(seen, [
       ['bidder-2', 200, 2],
@@ -178,23 +183,23 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction(english);
     const seen: AuctionState[] = [];
-    for await (const state of (await b.coordination.joinAuction(auction.id, patient)).watch()) {
-      if (seen.length === 0) await auction.bid(250, { as: 'bidder-0', ...patient });
+    for await (const state of (await b.coordination.joinAuction(auction.id, longTimeout)).watch()) {
+      if (seen.length === 0) await auction.bid(250, { as: 'bidder-0', ...longTimeout });
       seen.push(state);
     }
     const last = seen.at(-1);
     assert.deepEqual([seen[0]?.phase, last?.phase, last?.result?.price], ['bidding', 'closed', 250]);
-    assert.deepEqual(await a.coordination.inspectAuction(auction.id, patient), last);
+    assert.deepEqual(await a.coordination.inspectAuction(auction.id, longTimeout), last);
   },
 
   'the certificate is available after closing, and states the result': async (subject) => {
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction(dutch);
-    await failure('NOT_SETTLED', auction.certificate(patient));
-    await auction.bid(500, { as: 'bidder-0', ...patient });
-    const result = await auction.result(patient);
-    const there = await b.coordination.joinAuction(auction.id, patient);
+    await failure('NOT_SETTLED', auction.certificate(longTimeout));
+    await auction.bid(500, { as: 'bidder-0', ...longTimeout });
+    const result = await auction.result(longTimeout);
+    const there = await b.coordination.joinAuction(auction.id, longTimeout);
     const terms = { auction: auction.id, resource: 'gpu', mechanism: 'dutch', reserve: 0 };
-    assert.deepEqual(readAuctionCertificate(await there.certificate(patient)), { ...terms, ...result });
+    assert.deepEqual(readAuctionCertificate(await there.certificate(longTimeout)), { ...terms, ...result });
   },
 });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { ignorePromise } from '../base/runtime/emitter.ts';
 import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
-import { eventually, failure, generousMs, type MeshSubject, suite, three, wrongFields } from './suite.ts';
+import { eventually, failure, longTimeout, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 
 export interface ClaimsNode {
   readonly id: NodeId;
@@ -12,10 +12,8 @@ export interface ClaimsNode {
 }
 type Subject = MeshSubject<ClaimsNode>;
 
-const patient = { timeoutMs: generousMs };
-
 const list = ({ coordination }: ClaimsNode, overlapping?: string): Promise<readonly ClaimStatus[]> =>
-  coordination.claims({ ...patient, ...(overlapping === undefined ? {} : { overlapping }) });
+  coordination.claims({ ...longTimeout, ...(overlapping === undefined ? {} : { overlapping }) });
 
 /** Resolves when `count` claims are waiting. */
 const inLine = (node: ClaimsNode, count: number): Promise<void> =>
@@ -27,7 +25,7 @@ const inLine = (node: ClaimsNode, count: number): Promise<void> =>
 export const claimsConformance = suite<Subject>({
   'overlapping claims exclude each other, and the error names holder and purpose': async (subject) => {
     const [one, two] = three(subject);
-    const terms = { purpose: 'rewrite the login', agent: 'ada', ...patient };
+    const terms = { purpose: 'rewrite the login', agent: 'ada', ...longTimeout };
     await using held = await one.coordination.claim(['src/auth', 'port:3000'], terms);
     assert.deepEqual([held.held, held.paths, held.purpose], [true, ['src/auth', 'port:3000'], terms.purpose]);
     for (const taken of ['src/{auth,users}/login.ts', '**/*.ts', 'port:3000']) {
@@ -42,12 +40,12 @@ export const claimsConformance = suite<Subject>({
 
   'a claim waits for all its paths, and overlapping later claims cannot overtake it': async (subject) => {
     const [one, two, other] = three(subject);
-    const held = await one.coordination.claim(['a'], { purpose: 'first', ...patient });
-    const both = two.coordination.claim(['a', 'b'], { purpose: 'second', ...patient });
+    const held = await one.coordination.claim(['a'], { purpose: 'first', ...longTimeout });
+    const both = two.coordination.claim(['a', 'b'], { purpose: 'second', ...longTimeout });
     await inLine(one, 1);
     const error = await failure('TIMED_OUT', other.coordination.claim(['b'], { purpose: 'third', wait: false }));
     assert.equal(error.data['purpose'], 'second');
-    const last = other.coordination.claim(['b'], { purpose: 'third', ...patient });
+    const last = other.coordination.claim(['b'], { purpose: 'third', ...longTimeout });
     await inLine(one, 2);
     assert.deepEqual(
       (await list(one)).map(({ purpose, node, token }) => [purpose, node, token]),
@@ -68,11 +66,11 @@ export const claimsConformance = suite<Subject>({
 
   'claims of one owner do not conflict, and skip waiters that this owner blocks': async (subject) => {
     const [one, two, other] = three(subject);
-    const mine = { owner: 'session 1', purpose: 'mine', ...patient };
+    const mine = { owner: 'session 1', purpose: 'mine', ...longTimeout };
     await one.coordination.claim(['a'], mine);
-    const behind = two.coordination.claim(['a', 'b'], { purpose: 'behind', ...patient });
+    const behind = two.coordination.claim(['a', 'b'], { purpose: 'behind', ...longTimeout });
     await inLine(one, 1);
-    const further = other.coordination.claim(['b'], { purpose: 'further behind', ...patient });
+    const further = other.coordination.claim(['b'], { purpose: 'further behind', ...longTimeout });
     await inLine(one, 2);
     const more = await two.coordination.claim(['a', 'b'], { ...mine, wait: false });
     assert.equal(more.held, true);
@@ -81,15 +79,15 @@ export const claimsConformance = suite<Subject>({
 
   'a claim can be extended, and is released as a whole': async (subject) => {
     const [one, two] = three(subject);
-    const claim = await one.coordination.claim(['a'], { purpose: 'grow', agent: 'ada', ...patient });
+    const claim = await one.coordination.claim(['a'], { purpose: 'grow', agent: 'ada', ...longTimeout });
     const { token } = claim;
-    await claim.add(['b/**'], patient);
-    await claim.add(['a', 'c'], patient);
+    await claim.add(['b/**'], longTimeout);
+    await claim.add(['a', 'c'], longTimeout);
     assert.ok(claim.token > token && claim.held);
     assert.deepEqual(claim.paths, ['a', 'b/**', 'c']);
     const all = await list(two);
     assert.deepEqual([all.length, all[0]?.paths, all[0]?.token, all[0]?.agent], [1, claim.paths, claim.token, 'ada']);
-    await using other = await two.coordination.claim(['d'], { purpose: 'other', ...patient });
+    await using other = await two.coordination.claim(['d'], { purpose: 'other', ...longTimeout });
     await failure('TIMED_OUT', claim.add(['d'], { wait: false }), { purpose: 'other' });
     assert.deepEqual([other.held, claim.held, claim.paths.length], [true, true, 3]);
     await claim.release();
@@ -99,8 +97,8 @@ export const claimsConformance = suite<Subject>({
 
   'claims can be listed by overlapping path': async (subject) => {
     const [one, two] = three(subject);
-    await one.coordination.claim(['src/**'], { purpose: 'sources', owner: 's1', ...patient });
-    await two.coordination.claim(['docs/'], { purpose: 'documents', ...patient });
+    await one.coordination.claim(['src/**'], { purpose: 'sources', owner: 's1', ...longTimeout });
+    await two.coordination.claim(['docs/'], { purpose: 'documents', ...longTimeout });
     assert.deepEqual(
       (await list(two, 'src/auth/login.ts')).map(({ purpose, owner }) => [purpose, owner]),
       [['sources', 's1']],
@@ -112,9 +110,9 @@ export const claimsConformance = suite<Subject>({
 
   'an aborted claim leaves the queue': async (subject) => {
     const [one, two] = three(subject);
-    await one.coordination.claim(['a'], { purpose: 'first', ...patient });
+    await one.coordination.claim(['a'], { purpose: 'first', ...longTimeout });
     const stop = new AbortController();
-    const waiting = two.coordination.claim(['a'], { purpose: 'second', signal: stop.signal, ...patient });
+    const waiting = two.coordination.claim(['a'], { purpose: 'second', signal: stop.signal, ...longTimeout });
     await inLine(one, 1);
     stop.abort(new Error('enough'));
     await assert.rejects(waiting, /enough/);

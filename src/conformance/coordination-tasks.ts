@@ -208,11 +208,11 @@ const holdingCases: Cases<Subject> = {
     const others = coordination.tasks('other work');
     await others.add({ key: 'b', input: 0 });
     const task = await taken(others, { as: 'ada' });
-    const patience = new AbortController();
-    const asked = task.askHuman('Deploy?', { signal: patience.signal });
+    const cancelling = new AbortController();
+    const asked = task.askHuman('Deploy?', { signal: cancelling.signal });
     const found = async () => (await coordination.openQuestions()).filter(({ queue }) => queue === others.name);
     await eventually('it asks', async () => (await found()).length === 1);
-    patience.abort(new Error('too long'));
+    cancelling.abort(new Error('too long'));
     await assert.rejects(asked, /too long/);
     const queued = (await coordination.queues()).find(({ queue }) => queue === others.name);
     assert.deepEqual([queued?.tasks.asking, queued?.tasks.ready], [1, 0]);

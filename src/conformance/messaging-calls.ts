@@ -8,7 +8,7 @@ import { aborted, type MessagingCases } from './messaging-subject.ts';
 import { failure, numbers } from './suite.ts';
 
 const hour = 3_600_000;
-const patient = { timeoutMs: hour };
+const anHour = { timeoutMs: hour };
 
 /**
  * Returns a handler that runs until its signal aborts. `began` resolves when it starts, and `ended` resolves with the
@@ -165,7 +165,7 @@ export const callCases: MessagingCases = {
       return { ...terms, remaining: context.remainingMs(), aborted: signal.aborted };
     });
     const trace = { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01' };
-    const options = { method: 'm', from: 'planner', idempotencyKey: 'k', trace, ...patient };
+    const options = { method: 'm', from: 'planner', idempotencyKey: 'k', trace, ...anHour };
     const { remaining, ...rest } = await messaging.call<{ readonly remaining: number }>('context', null, options);
     const terms = { agent: 'context', method: 'm', callerNode, callerAgent: 'planner', idempotencyKey: 'k', trace };
     assert.deepEqual(rest, { ...terms, aborted: false });
@@ -262,7 +262,7 @@ export const callCases: MessagingCases = {
     const { handler, began, ended } = untilAborted();
     await register('long', handler);
     const controller = new AbortController();
-    const options = { signal: controller.signal, ...patient };
+    const options = { signal: controller.signal, ...anHour };
     const cancelled = { reason: 'cancelled' };
     const failed = failure('UNKNOWN_OUTCOME', messaging.call('long', 1, options), cancelled);
     await began;
@@ -281,12 +281,12 @@ export const callCases: MessagingCases = {
       innerAborted.resolve();
       return seen;
     });
-    await register('outer', (message: unknown, { mesh }: CallContext) => mesh.call('inner', message, patient));
+    await register('outer', (message: unknown, { mesh }: CallContext) => mesh.call('inner', message, anHour));
     const seen = await messaging.call<{ from: string; remaining: number }>('outer', 'now', { timeoutMs: 10_000 });
     assert.equal(seen.from, 'outer');
     assert.ok(seen.remaining <= 10_000, `${seen.remaining} ms are more than the caller had`);
     const controller = new AbortController();
-    const call = messaging.call('outer', 'wait', { signal: controller.signal, ...patient });
+    const call = messaging.call('outer', 'wait', { signal: controller.signal, ...anHour });
     const failed = failure('UNKNOWN_OUTCOME', call);
     // Make sure that the inner handler has started, or there is nothing to cancel. Calls are handled in order.
     await messaging.call('inner', 'now');
@@ -308,7 +308,7 @@ export const callCases: MessagingCases = {
       return value;
     };
     await register('bounded', handler, { concurrency: 2, mailboxSize: 3 });
-    const calls = numbers(8).map((index) => messaging.call('bounded', index, patient));
+    const calls = numbers(8).map((index) => messaging.call('bounded', index, anHour));
     const answers = Promise.all(calls.slice(0, 5));
     await Promise.all(calls.slice(5).map((call) => failure('REJECTED', call, { reason: 'mailbox-full' })));
     release.resolve();
@@ -336,7 +336,7 @@ export const callCases: MessagingCases = {
       await release.promise;
       return runs;
     });
-    const options = { idempotencyKey: 'order-17', ...patient };
+    const options = { idempotencyKey: 'order-17', ...anHour };
     const together = [messaging.call('once', 1, options), messaging.call('once', 1, options)];
     release.resolve();
     assert.deepEqual(await Promise.all(together), [1, 1]);
@@ -360,9 +360,9 @@ export const callCases: MessagingCases = {
   'unregistering aborts running calls and rejects queued ones': async ({ messaging, register }) => {
     const { handler, began } = untilAborted();
     const unregister = await register('leaving', handler, { concurrency: 1 });
-    const running = messaging.call('leaving', 1, patient);
+    const running = messaging.call('leaving', 1, anHour);
     await began;
-    const waiting = failure('REJECTED', messaging.call('leaving', 2, patient));
+    const waiting = failure('REJECTED', messaging.call('leaving', 2, anHour));
     await messaging.cast('leaving', 3);
     await unregister();
     assert.equal(await running, 'aborted');

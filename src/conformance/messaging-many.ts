@@ -5,7 +5,7 @@ import { aborted, type MessagingCases, type MessagingSubject } from './messaging
 import { failure, numbers } from './suite.ts';
 
 const matching = { capabilities: 'many' };
-const patient = { timeoutMs: 3_600_000 };
+const anHour = { timeoutMs: 3_600_000 };
 
 /** Registers the agents `agent-0`, `agent-1` and so on, which all meet `matching`. */
 async function registerMany(
@@ -28,7 +28,7 @@ export const manyCases: MessagingCases = {
     await register('b', () => second.promise.then(() => Promise.reject(new Error('no'))), { capabilities: ['many'] });
     await register('c', (text: string) => text, { capabilities: ['many'] });
     await register('other', () => 'wrong', { capabilities: ['other'] });
-    const answers = messaging.callAll(matching, 'quick', patient);
+    const answers = messaging.callAll(matching, 'quick', anHour);
     assert.deepEqual(answers.agents, ['a', 'b', 'c']);
     const outcomes: unknown[] = [];
     for await (const answer of answers) {
@@ -92,7 +92,7 @@ export const manyCases: MessagingCases = {
       cancelled.resolve();
     });
     await register('quick', () => began.promise);
-    for await (const { agent } of messaging.callAll(['slow', 'quick'], null, patient)) {
+    for await (const { agent } of messaging.callAll(['slow', 'quick'], null, anHour)) {
       assert.equal(agent, 'quick');
       break;
     }
@@ -100,7 +100,7 @@ export const manyCases: MessagingCases = {
 
     began = Promise.withResolvers();
     cancelled = Promise.withResolvers();
-    const answers = messaging.callAll(['slow'], null, patient)[Symbol.asyncIterator]();
+    const answers = messaging.callAll(['slow'], null, anHour)[Symbol.asyncIterator]();
     const next = answers.next();
     await began.promise;
     await answers.return?.();
@@ -114,7 +114,7 @@ export const manyCases: MessagingCases = {
       controller.abort();
       await aborted(signal);
     });
-    const options = { ...patient, signal: controller.signal, concurrency: 2 };
+    const options = { ...anHour, signal: controller.signal, concurrency: 2 };
     const answers = await Array.fromAsync(subject.messaging.callAll(matching, null, options));
     assert.equal(new Set(answers.map(({ agent }) => agent)).size, 5);
     for (const answer of answers) assert.equal(answer.ok ? undefined : answer.error.data['reason'], 'cancelled');
@@ -123,7 +123,7 @@ export const manyCases: MessagingCases = {
   'callAll from a handler inherits its deadline and names it as the caller': async (subject) => {
     const agents = await registerMany(subject, 3, (_message, context) => [context.callerAgent, context.remainingMs()]);
     await subject.register('outer', async (_message: unknown, { mesh }: CallContext) => {
-      const answers = await Array.fromAsync(mesh.callAll<[string, number]>(matching, null, patient));
+      const answers = await Array.fromAsync(mesh.callAll<[string, number]>(matching, null, anHour));
       const { sent } = await mesh.castAll(matching, null);
       return [sent, answers.map((answer) => (answer.ok ? answer.value : []))];
     });

@@ -179,11 +179,11 @@ export const streamCases: MessagingCases = {
 
   'an error in the input stream is thrown in the handler, which may catch it': async (subject) => {
     const { messaging, register } = subject;
-    await register('reader', async (isPatient: boolean, { input }: CallContext) => {
+    await register('reader', async (catches: boolean, { input }: CallContext) => {
       try {
         for await (const _item of input);
       } catch (error) {
-        if (isPatient) return String(error);
+        if (catches) return String(error);
         throw error;
       }
       return 'nothing was thrown';
@@ -192,8 +192,8 @@ export const streamCases: MessagingCases = {
       yield 1;
       throw new Error('input broke');
     }
-    const read = (isPatient: boolean): Promise<string[]> =>
-      Array.fromAsync(messaging.stream<string>('reader', isPatient, { input: broken() }));
+    const read = (catches: boolean): Promise<string[]> =>
+      Array.fromAsync(messaging.stream<string>('reader', catches, { input: broken() }));
     const [told = ''] = await read(true);
     assert.match(told, /input broke/);
     const error = await failure('HANDLER_FAILED', read(false));

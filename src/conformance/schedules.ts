@@ -10,7 +10,7 @@ import {
   type Cases,
   eventually,
   failure,
-  generousMs,
+  longTimeout,
   type MeshSubject,
   numbers,
   suite,
@@ -25,7 +25,6 @@ export interface SchedulesNode extends AgentNode {
 }
 type Subject = MeshSubject<SchedulesNode>;
 
-const patient = { timeoutMs: generousMs };
 const hourMs = 3_600_000;
 const hourly = { everyMs: hourMs, queue: 'jobs' };
 
@@ -36,7 +35,7 @@ async function once(
 ): Promise<ScheduleDetails> {
   let found: ScheduleDetails | undefined;
   await eventually(`${name}: ${holds}`, async () => {
-    found = await schedules.get(name, patient);
+    found = await schedules.get(name, longTimeout);
     return found !== undefined && holds(found);
   });
   return found as ScheduleDetails;
@@ -48,7 +47,9 @@ const cases: Cases<Subject> = {
     const seen: [at: number | undefined, input: unknown][] = [];
     b.workflows.define('report', (flow, input) => flow.step('note', () => seen.push([tickOf(flow.id)?.at, input])));
     const definition = { cron: '* * * * * *', workflow: 'report', input: { to: 'ada' }, overlap: 'queue' } as const;
-    const answers = await Promise.all(three(subject).map((node) => node.schedules.set('often', definition, patient)));
+    const answers = await Promise.all(
+      three(subject).map((node) => node.schedules.set('often', definition, longTimeout)),
+    );
     assert.deepEqual(answers.sort(), ['created', 'unchanged', 'unchanged']);
     await eventually('two runs', () => seen.length >= 2);
     const first = Math.floor((await once(a, 'often')).createdAt / 1_000) * 1_000 + 1_000;
@@ -61,16 +62,16 @@ const cases: Cases<Subject> = {
     const at = Date.now();
     const input = new Uint8Array(100_000).fill(7);
     const definition = { at, queue: 'jobs', input, group: 'ada', priority: 3 };
-    await a.schedules.set('single', definition, patient);
-    const task = await b.coordination.tasks('jobs').take(patient);
+    await a.schedules.set('single', definition, longTimeout);
+    const task = await b.coordination.tasks('jobs').take(longTimeout);
     assert.deepEqual([tickOf(task?.key), task?.input], [{ schedule: 'single', at }, input]);
     const found = await once(b, 'single');
     assert.deepEqual([found.state, found.next, found.input], ['ended', [], input]);
     assert.deepEqual([found.recent[0]?.id, found.recent[0]?.state], [task?.key, 'open']);
-    const { group, priority } = (await b.coordination.tasks('jobs').get(task?.key ?? '', patient)) ?? {};
+    const { group, priority } = (await b.coordination.tasks('jobs').get(task?.key ?? '', longTimeout)) ?? {};
     assert.deepEqual([group, priority], ['ada', 3]);
     await task?.finish();
-    assert.equal(await b.schedules.set('single', definition, patient), 'unchanged');
+    assert.equal(await b.schedules.set('single', definition, longTimeout), 'unchanged');
     const { recent, counts } = await once(a, 'single');
     assert.deepEqual([recent[0]?.state, counts], ['done', { started: 1, missed: 0, skipped: 0 }]);
   },
@@ -78,7 +79,7 @@ const cases: Cases<Subject> = {
   'a call waits for an absent agent, and one that throws is not repeated': async (subject) => {
     const [a, b, c] = three(subject);
     const calls: unknown[] = [];
-    await a.schedules.set('tidy', { at: Date.now(), agent: 'janitor', method: 'sweep', input: 'hall' }, patient);
+    await a.schedules.set('tidy', { at: Date.now(), agent: 'janitor', method: 'sweep', input: 'hall' }, longTimeout);
     const { recent, input } = await once(b, 'tidy', (found) => found.recent[0]?.error !== undefined);
     assert.deepEqual([recent[0]?.state, input], ['open', 'hall']);
     await c.register('janitor', {
@@ -87,7 +88,7 @@ const cases: Cases<Subject> = {
       },
     });
     await once(b, 'tidy', (found) => found.recent[0]?.state === 'done');
-    const id = await b.schedules.trigger('tidy', patient);
+    const id = await b.schedules.trigger('tidy', longTimeout);
     const failed = await once(b, 'tidy', (found) => found.recent[0]?.state === 'failed');
     assert.match(failed.recent[0]?.error ?? '', /no broom/);
     assert.deepEqual(calls, [
@@ -98,17 +99,17 @@ const cases: Cases<Subject> = {
 
   'set keeps the phase and the pause, and a changed definition applies': async (subject) => {
     const [a, b] = three(subject);
-    await a.schedules.set('poll', hourly, patient);
+    await a.schedules.set('poll', hourly, longTimeout);
     const { createdAt, next, definition } = await once(b, 'poll');
     const every = (ms: number): number[] => numbers(5).map((index) => createdAt + (index + 1) * ms);
     assert.deepEqual(next, every(hourMs));
     assert.deepEqual([definition.missed, definition.overlap], ['latest', 'skip']);
-    await b.schedules.pause('poll', patient);
-    assert.equal(await b.schedules.set('poll', definition, patient), 'unchanged');
-    assert.equal(await a.schedules.set('poll', { ...hourly, everyMs: 2 * hourMs }, patient), 'changed');
+    await b.schedules.pause('poll', longTimeout);
+    assert.equal(await b.schedules.set('poll', definition, longTimeout), 'unchanged');
+    assert.equal(await a.schedules.set('poll', { ...hourly, everyMs: 2 * hourMs }, longTimeout), 'changed');
     const paused = await once(b, 'poll');
     assert.deepEqual([paused.state, paused.next], ['paused', []]);
-    await a.schedules.resume('poll', patient);
+    await a.schedules.resume('poll', longTimeout);
     assert.deepEqual((await once(b, 'poll')).next, every(2 * hourMs));
   },
 
@@ -116,22 +117,22 @@ const cases: Cases<Subject> = {
     const [{ schedules, coordination }] = subject.nodes;
     const at = Date.now();
     for (const input of [1, 2]) {
-      await schedules.set('again', { at, queue: 'jobs', input }, patient);
+      await schedules.set('again', { at, queue: 'jobs', input }, longTimeout);
       await once(subject.nodes[0], 'again', ({ state }) => state === 'ended');
-      await Promise.all([schedules.trigger('again', patient), schedules.trigger('again', patient)]);
-      assert.equal(await schedules.delete('again', patient), true);
+      await Promise.all([schedules.trigger('again', longTimeout), schedules.trigger('again', longTimeout)]);
+      assert.equal(await schedules.delete('again', longTimeout), true);
     }
-    const tasks = await Array.fromAsync(coordination.tasks('jobs').list(patient));
+    const tasks = await Array.fromAsync(coordination.tasks('jobs').list(longTimeout));
     assert.deepEqual(tasks.map(({ input }) => input).sort(), [1, 1, 1, 2, 2, 2]);
-    assert.equal(await schedules.delete('again', patient), false);
-    assert.equal(await schedules.get('again', patient), undefined);
+    assert.equal(await schedules.delete('again', longTimeout), false);
+    assert.equal(await schedules.get('again', longTimeout), undefined);
     for (const verb of ['pause', 'resume', 'trigger'] as const) await failure('NOT_FOUND', schedules[verb]('again'));
   },
 
   'a missed tick starts late, or is counted': async (subject) => {
     const [node] = subject.nodes;
     for (const [missed, state] of [['latest', 'open'] as const, ['skip', 'missed'] as const]) {
-      await node.schedules.set(missed, { at: Date.now() - hourMs, queue: 'jobs', missed }, patient);
+      await node.schedules.set(missed, { at: Date.now() - hourMs, queue: 'jobs', missed }, longTimeout);
       const { recent, counts } = await once(node, missed, (found) => found.state === 'ended');
       assert.deepEqual([recent[0]?.state, counts.missed], [state, Number(missed === 'skip')]);
     }
@@ -142,12 +143,12 @@ const cases: Cases<Subject> = {
     const { schedules, coordination } = node;
     const expected = { skip: 'skipped open', queue: 'open cancelled', allow: 'open open', cancel: 'open cancelled' };
     for (const overlap of ['skip', 'queue', 'allow', 'cancel'] as const) {
-      await schedules.set(overlap, hourly, patient);
-      const first = await schedules.trigger(overlap, patient);
-      await schedules.set(overlap, { at: Date.now() - 1_000, queue: 'jobs', overlap }, patient);
+      await schedules.set(overlap, hourly, longTimeout);
+      const first = await schedules.trigger(overlap, longTimeout);
+      await schedules.set(overlap, { at: Date.now() - 1_000, queue: 'jobs', overlap }, longTimeout);
       if (overlap === 'queue') {
         assert.equal((await once(node, overlap, ({ queued }) => queued === 1)).recent.length, 1);
-        await coordination.tasks('jobs').cancel(first, patient);
+        await coordination.tasks('jobs').cancel(first, longTimeout);
       }
       const { recent } = await once(node, overlap, ({ state }) => state === 'ended');
       assert.equal(recent.map(({ state }) => state).join(' '), expected[overlap]);
@@ -157,13 +158,13 @@ const cases: Cases<Subject> = {
   'schedules are listed and deleted by prefix, beyond a page': async (subject) => {
     const [a, b] = three(subject);
     const names = numbers(120).map((index) => `user/${1_000 + index}`);
-    await Promise.all(['user', 'users', ...names].map((name) => a.schedules.set(name, hourly, patient)));
+    await Promise.all(['user', 'users', ...names].map((name) => a.schedules.set(name, hourly, longTimeout)));
     const listed = (options = {}): Promise<string[]> =>
-      Array.fromAsync(b.schedules.list({ ...options, ...patient }), ({ name }) => name);
+      Array.fromAsync(b.schedules.list({ ...options, ...longTimeout }), ({ name }) => name);
     assert.deepEqual(await listed({ prefix: 'user/' }), names);
     assert.deepEqual(await listed({ after: 'user/1118' }), ['user/1119', 'users']);
     assert.deepEqual(await listed({ stalled: true }), []);
-    assert.equal(await b.schedules.deleteAll('user/', patient), 120);
+    assert.equal(await b.schedules.deleteAll('user/', longTimeout), 120);
     assert.deepEqual(await listed(), ['user', 'users']);
   },
 
@@ -189,7 +190,7 @@ const cases: Cases<Subject> = {
     }
     await failure('INVALID_ARGUMENT', schedules.set('', hourly));
     await failure('INVALID_ARGUMENT', schedules.deleteAll(''));
-    assert.equal(await schedules.get('wrong', patient), undefined);
+    assert.equal(await schedules.get('wrong', longTimeout), undefined);
   },
 };
 

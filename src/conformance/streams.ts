@@ -6,7 +6,7 @@ import {
   type Cases,
   eventually,
   failure,
-  generousMs,
+  longTimeout,
   type MeshSubject,
   numbers,
   suite,
@@ -19,8 +19,7 @@ export interface StreamsNode {
 }
 type Subject = MeshSubject<StreamsNode>;
 
-const patient = { timeoutMs: generousMs };
-const stored = { ...patient, live: false };
+const stored = { ...longTimeout, live: false };
 
 /** The handles of one stream on three nodes. */
 const handles = (subject: Subject, name: string) =>
@@ -45,19 +44,19 @@ const ofWriters: Cases<Subject> = {
   ) => {
     const [a, b, c] = handles(subject, 'chat/ada/7');
     const seen: StreamEntry[] = [];
-    const reading = all(b.read(patient), seen);
-    assert.equal(await b.info(patient), undefined);
+    const reading = all(b.read(longTimeout), seen);
+    assert.equal(await b.info(longTimeout), undefined);
     await using writer = await a.open();
     await writer.write(0);
     await eventually('the first item', () => seen.length === 1);
     for (const number of numbers(2_500).slice(1)) void writer.write(number);
     await writer.end();
     assert.deepEqual((await reading).map(shown), numbers(2_500));
-    assert.deepEqual(await all(c.read({ ...patient, after: seen[1_499]?.offset })), seen.slice(1_500));
-    const { state, items, lastOffset } = (await c.info(patient)) ?? {};
+    assert.deepEqual(await all(c.read({ ...longTimeout, after: seen[1_499]?.offset })), seen.slice(1_500));
+    const { state, items, lastOffset } = (await c.info(longTimeout)) ?? {};
     assert.deepEqual([state, items], ['ended', 2_500]);
     for (const from of [{ after: lastOffset }, { after: seen.at(-1)?.offset }, { from: 'now' } as const])
-      assert.deepEqual(await all(c.read({ ...patient, ...from })), []);
+      assert.deepEqual(await all(c.read({ ...longTimeout, ...from })), []);
     await failure('CONFLICT', () => writer.write('more'), { reason: 'closed' });
   },
 
@@ -68,7 +67,7 @@ const ofWriters: Cases<Subject> = {
     const first = await a.open({ token: 5 });
     await first.write('Hel');
     const seen: StreamEntry[] = [];
-    const reading = all(c.read(patient), seen);
+    const reading = all(c.read(longTimeout), seen);
     await eventually('the first item', () => seen.length === 1);
     await failure('STALE_TOKEN', b.open({ token: 4 }));
     const second = await b.open({ token: 5 });
@@ -79,10 +78,10 @@ const ofWriters: Cases<Subject> = {
     void second.write('Hi');
     await second.end();
     assert.deepEqual((await reading).map(shown), ['Hel', '<restart>', 'Hi']);
-    assert.deepEqual(await values(c.read(patient)), ['Hi']);
-    await failure('CONFLICT', all(c.items({ ...patient, from: 'oldest' })), { reason: 'restart' });
+    assert.deepEqual(await values(c.read(longTimeout)), ['Hi']);
+    await failure('CONFLICT', all(c.items({ ...longTimeout, from: 'oldest' })), { reason: 'restart' });
     await a.pipeFrom(['Again']);
-    assert.deepEqual(await values(c.read({ ...patient, from: 'oldest' })), [
+    assert.deepEqual(await values(c.read({ ...longTimeout, from: 'oldest' })), [
       'Hel',
       '<restart>',
       'Hi',
@@ -96,15 +95,15 @@ const ofWriters: Cases<Subject> = {
     const error = new RangeError('The model is overloaded.');
     await assert.rejects(a.pipeFrom(breaking(error)), error);
     const seen: StreamEntry[] = [];
-    const { cause } = await failure('HANDLER_FAILED', all(b.read(patient), seen));
+    const { cause } = await failure('HANDLER_FAILED', all(b.read(longTimeout), seen));
     assert.ok(cause instanceof RangeError);
     assert.deepEqual([cause.message, seen.map(shown)], [error.message, ['half']]);
     await assert.rejects(a.pipeFrom(breaking(error), { token: 1 }), error);
-    const info = await b.info(patient);
+    const info = await b.info(longTimeout);
     assert.deepEqual([info?.state, info?.error?.message], ['interrupted', error.message]);
     assert.deepEqual(await values(b.read(stored)), ['half', '<interrupted>']);
     await assert.rejects(a.pipeFrom(breaking(new NonRetryableError('No.')), { token: 1 }));
-    assert.equal((await b.info(patient))?.state, 'failed');
+    assert.equal((await b.info(longTimeout))?.state, 'failed');
   },
 
   'a writer that leaves without an end interrupts the stream, which fails if no other comes': async (subject) => {
@@ -114,26 +113,26 @@ const ofWriters: Cases<Subject> = {
       void writer.write('half');
     }
     const seen: StreamEntry[] = [];
-    await failure('TIMED_OUT', all(b.read(patient), seen), { reason: 'abandoned' });
+    await failure('TIMED_OUT', all(b.read(longTimeout), seen), { reason: 'abandoned' });
     assert.deepEqual(seen.map(shown), ['half', '<interrupted>']);
     const cancel = new AbortController();
     const silent = { [Symbol.asyncIterator]: () => ({ next: () => new Promise<never>(() => undefined) }) };
     const piping = a.pipeFrom(silent, { signal: cancel.signal });
-    await eventually('it is open', async () => (await b.info(patient))?.state === 'open');
+    await eventually('it is open', async () => (await b.info(longTimeout))?.state === 'open');
     cancel.abort(new Error('Cancelled.'));
     await assert.rejects(piping, /Cancelled/);
-    assert.equal((await b.info(patient))?.state, 'interrupted');
+    assert.equal((await b.info(longTimeout))?.state, 'interrupted');
   },
 
   'items keep their order and that of their keys, whatever their size': async (subject) => {
     const [a, b] = handles(subject, 'mixed');
     const sent = [{ z: 1, a: 2 }, 'x'.repeat(300_000), undefined, 'y'.repeat(32_760), new Uint8Array(40_000), 'last'];
-    const reading = values(b.read(patient));
+    const reading = values(b.read(longTimeout));
     await using writer = await a.open();
     await failure('UNSUPPORTED_VALUE', () => writer.write(Symbol('no value')));
     for (const value of sent) void writer.write(value);
     await writer.end();
-    for (const read of [await reading, await values(b.read(patient))]) {
+    for (const read of [await reading, await values(b.read(longTimeout))]) {
       assert.deepEqual(read, sent);
       assert.deepEqual(Object.keys(read[0] as object), ['z', 'a']);
     }
@@ -180,8 +179,8 @@ const ofTopics: Cases<Subject> = {
   'a named reader continues at the entry that it had not finished, and its lag is visible': async (subject) => {
     const [a, b, c] = handles(subject, 'orders');
     const offsets = await Promise.all(numbers(5).map((number) => a.append(number)));
-    for await (const { value } of b.items({ ...patient, as: 'billing' })) if (value === 2) break;
-    const lags = async () => (await a.info(patient))?.readers.map(({ name, lag }) => [name, lag]);
+    for await (const { value } of b.items({ ...longTimeout, as: 'billing' })) if (value === 2) break;
+    const lags = async () => (await a.info(longTimeout))?.readers.map(({ name, lag }) => [name, lag]);
     assert.deepEqual(await lags(), [['billing', 3]]);
     assert.deepEqual(await values(c.items({ ...stored, as: 'billing' })), [2, 3, 4]);
     assert.deepEqual(await values(c.items({ ...stored, as: 'mail', from: 'now' })), []);
@@ -192,7 +191,7 @@ const ofTopics: Cases<Subject> = {
     ]);
     assert.deepEqual(await values(c.items({ ...stored, as: 'billing', after: offsets[3] })), [4, 5]);
     assert.deepEqual(
-      [await a.deleteReader('billing', patient), await a.deleteReader('billing', patient)],
+      [await a.deleteReader('billing', longTimeout), await a.deleteReader('billing', longTimeout)],
       [true, false],
     );
     assert.deepEqual(await values(c.items({ ...stored, as: 'billing' })), numbers(6));
@@ -207,7 +206,7 @@ const ofTopics: Cases<Subject> = {
     await eventually('the first loop reads', () => first.length === 1);
     loops.push(all(c.items({ as: 'billing', signal: endSecond.signal }), second));
     await a.append(1);
-    await eventually('its position is stored', async () => (await a.info(patient))?.readers[0]?.lag === 0);
+    await eventually('its position is stored', async () => (await a.info(longTimeout))?.readers[0]?.lag === 0);
     endFirst.abort();
     await a.append(2);
     await eventually('the second loop reads', () => second.length > 0);
@@ -224,14 +223,14 @@ const ofRetention: Cases<Subject> = {
     const [a, b] = three(subject);
     const sized = a.streams.get('sized', { keepBytes: 250 });
     const first = await sized.append('0'.repeat(100));
-    for await (const _ of b.streams.get('sized').items({ ...patient, as: 'slow' })) break;
+    for await (const _ of b.streams.get('sized').items({ ...longTimeout, as: 'slow' })) break;
     for (const digit of '1234') await sized.append(digit.repeat(100));
-    await eventually('it is cut', async () => (await sized.info(patient))?.items === 3);
-    const { data } = await failure('OUT_OF_RANGE', all(sized.read({ ...patient, after: first })), {
+    await eventually('it is cut', async () => (await sized.info(longTimeout))?.items === 3);
+    const { data } = await failure('OUT_OF_RANGE', all(sized.read({ ...longTimeout, after: first })), {
       reason: 'removed',
     });
-    await failure('OUT_OF_RANGE', all(sized.read({ ...patient, as: 'slow' })));
-    assert.equal((await sized.info(patient))?.readers[0]?.missed, 2);
+    await failure('OUT_OF_RANGE', all(sized.read({ ...longTimeout, as: 'slow' })));
+    assert.equal((await sized.info(longTimeout))?.readers[0]?.missed, 2);
     const rest = await values(sized.read({ ...stored, as: 'slow', after: data['firstOffset'] as string }));
     assert.deepEqual(
       rest,
@@ -241,8 +240,8 @@ const ofRetention: Cases<Subject> = {
     const [topic, answer] = [a.streams.get('topic', { keepMs: 20 }), a.streams.get('answer', { keepMs: 20 })];
     const last = await topic.append('old');
     await answer.pipeFrom(['old']);
-    await eventually('the answer is gone', async () => (await answer.info(patient)) === undefined);
-    await eventually('the topic is empty', async () => (await topic.info(patient))?.items === 0);
+    await eventually('the answer is gone', async () => (await answer.info(longTimeout)) === undefined);
+    await eventually('the topic is empty', async () => (await topic.info(longTimeout))?.items === 0);
     await b.streams.get('topic', { keepMs: Number.POSITIVE_INFINITY }).append('new');
     assert.deepEqual(await values(topic.read({ ...stored, after: last })), ['new']);
   },
@@ -254,13 +253,13 @@ const ofRetention: Cases<Subject> = {
     const writer = await a.open();
     await writer.write('old');
     const seen: StreamEntry[] = [];
-    const reading = failure('NOT_FOUND', all(b.read(patient), seen), { reason: 'deleted' });
+    const reading = failure('NOT_FOUND', all(b.read(longTimeout), seen), { reason: 'deleted' });
     await eventually('the first item', () => seen.length === 1);
-    assert.deepEqual([await c.delete(patient), await c.delete(patient)], [true, false]);
+    assert.deepEqual([await c.delete(longTimeout), await c.delete(longTimeout)], [true, false]);
     await reading;
     await failure('GRANT_LOST', writer.write('more'), { reason: 'deleted' });
     await c.pipeFrom(['new', 'newer']);
-    await failure('NOT_FOUND', all(b.read({ ...patient, after: seen[0]?.offset })));
+    await failure('NOT_FOUND', all(b.read({ ...longTimeout, after: seen[0]?.offset })));
   },
 
   'streams are listed and deleted by prefix': async (subject) => {
@@ -268,10 +267,10 @@ const ofRetention: Cases<Subject> = {
     const names = numbers(130).map((number) => `chat/${1_000 + number}`);
     await Promise.all(['chas', ...names, 'chau'].map((name) => streams.get(name).pipeFrom([name])));
     const listed = async (options = {}) =>
-      (await all(b.streams.list({ ...patient, ...options }))).map(({ name }) => name);
+      (await all(b.streams.list({ ...longTimeout, ...options }))).map(({ name }) => name);
     assert.deepEqual(await listed({ prefix: 'chat/' }), names);
     assert.deepEqual(await listed({ after: 'chat/1128' }), ['chat/1129', 'chau']);
-    assert.equal(await b.streams.deleteAll('chat/', patient), 130);
+    assert.equal(await b.streams.deleteAll('chat/', longTimeout), 130);
     assert.deepEqual(await listed(), ['chas', 'chau']);
   },
 

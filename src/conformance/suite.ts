@@ -81,6 +81,7 @@ export const wrongFields = ({ data }: QuorateError): string[] => Object.keys(dat
 
 /** A timeout far longer than any working operation takes, even on a busy machine. Milliseconds. */
 export const generousMs = 60_000;
+export const longTimeout = { timeoutMs: generousMs } as const;
 
 /** Waits until `holds` returns true. */
 export async function eventually(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {

@@ -5,11 +5,9 @@ import type { Flow } from '../agents/workflows/calls.ts';
 import type { WorkflowRun, Workflows } from '../agents/workflows/workflows.ts';
 import { ignoring } from '../base/catching.ts';
 import { NonRetryableError } from '../base/thrown.ts';
-import { type Cases, failure, generousMs, type MeshSubject, nodeAt } from './suite.ts';
+import { type Cases, failure, longTimeout, type MeshSubject, nodeAt } from './suite.ts';
 
 type Subject = MeshSubject<{ readonly workflows: Workflows }>;
-
-const patient = { timeoutMs: generousMs };
 
 /** Defines it on one node and starts it on another. */
 export async function begin<Result>(
@@ -18,7 +16,7 @@ export async function begin<Result>(
   input?: unknown,
 ): Promise<WorkflowRun<Result>> {
   nodeAt(subject, 1).workflows.define('work', code);
-  return subject.nodes[0].workflows.start<Result>('work', input, patient);
+  return subject.nodes[0].workflows.start<Result>('work', input, longTimeout);
 }
 
 export const codeCases: Cases<Subject> = {
@@ -28,8 +26,8 @@ export const codeCases: Cases<Subject> = {
       await Promise.race([flow.event('ready'), flow.event('error')]),
       await flow.race([() => flow.event('ready'), () => flow.event('error')]),
     ]);
-    for (const event of ['error', 'ready', 'error']) await run.signal(event, event, patient);
-    assert.deepEqual((await run.result(patient)).sort(), ['error', 'error', 'ready']);
+    for (const event of ['error', 'ready', 'error']) await run.signal(event, event, longTimeout);
+    assert.deepEqual((await run.result(longTimeout)).sort(), ['error', 'error', 'ready']);
   },
 
   'a run continues as new with its signals, new keys and an empty history': async (subject) => {
@@ -42,21 +40,21 @@ export const codeCases: Cases<Subject> = {
       },
       [],
     );
-    for (const word of ['a', 'b', 'c']) await run.signal('word', word, patient);
-    const said = (await run.result(patient)).map((one) => one.split(' '));
+    for (const word of ['a', 'b', 'c']) await run.signal('word', word, longTimeout);
+    const said = (await run.result(longTimeout)).map((one) => one.split(' '));
     assert.deepEqual([said.map(([word]) => word), new Set(said.map(([, key]) => key)).size], [['a', 'b', 'c'], 3]);
-    assert.equal((await run.steps(patient)).length, 2);
+    assert.equal((await run.steps(longTimeout)).length, 2);
   },
 
   'a NonRetryableError is not retried, and reaches the caller with its fields and causes': async (subject) => {
     const cause = Object.assign(new Error('no such customer'), { code: 'MISSING', status: 404 });
     const lookUp = (): Promise<never> => Promise.reject(new NonRetryableError('cannot bill', { cause }));
     const run = await begin(subject, (flow) => flow.step('look up', lookUp, { retries: 5, backoffMs: 1 }));
-    const thrown = ((await failure('WORKFLOW_FAILED', run.result(patient))).cause as Error).cause;
+    const thrown = ((await failure('WORKFLOW_FAILED', run.result(longTimeout))).cause as Error).cause;
     assert.ok(thrown instanceof NonRetryableError);
     const { message, code, status } = thrown.cause as typeof cause;
     assert.deepEqual([message, code, status], ['no such customer', 'MISSING', 404]);
-    assert.equal((await run.steps(patient))[0]?.tries, 1);
+    assert.equal((await run.steps(longTimeout))[0]?.tries, 1);
   },
 
   'a child that is done is undone on request, before the earlier steps of its parent': async (subject) => {
@@ -71,7 +69,7 @@ export const codeCases: Cases<Subject> = {
       await flow.child('child', 'by its parent', { undo: (result) => undone.push(`${result}!`) });
       throw new Error('sold out');
     });
-    await failure('WORKFLOW_FAILED', run.result(patient));
+    await failure('WORKFLOW_FAILED', run.result(longTimeout));
     assert.deepEqual(undone, ['by its parent!', 'by itself', 'own']);
   },
 
@@ -85,8 +83,8 @@ export const codeCases: Cases<Subject> = {
       await flow.child('child', 1, { id: 'one' });
       await flow.approve('publish', 'now?', { timeoutMs: 0.5 }).catch(ignoring('TIMED_OUT'));
     });
-    await run.result(patient);
-    const steps = await run.steps(patient);
+    await run.result(longTimeout);
+    const steps = await run.steps(longTimeout);
     assert.deepEqual(
       steps.map(({ kind, name, state, input, result, child }) => [kind, name, state, input, result, child]),
       [
@@ -97,7 +95,7 @@ export const codeCases: Cases<Subject> = {
       ],
     );
     assert.deepEqual([steps[0]?.tries, steps[0]?.error?.message], [2, 'busy']);
-    const [first, ...others] = await run.steps({ last: 1, before: 2, largeValues: false, ...patient });
+    const [first, ...others] = await run.steps({ last: 1, before: 2, largeValues: false, ...longTimeout });
     assert.deepEqual([first?.number, first?.result, others], [1, undefined, []]);
     assert.ok((first?.omittedBytes ?? 0) >= text.length);
   },

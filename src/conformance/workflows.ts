@@ -7,7 +7,7 @@ import {
   type Cases,
   eventually,
   failure,
-  generousMs,
+  longTimeout,
   type MeshSubject,
   nodeAt,
   numbers,
@@ -22,7 +22,6 @@ export interface WorkflowsNode {
 }
 type Subject = MeshSubject<WorkflowsNode>;
 
-const patient = { timeoutMs: generousMs };
 /** Its pages are never touched, so it takes no memory. */
 const tooLarge = (): Uint8Array => new Uint8Array((64 << 20) + 1);
 
@@ -32,7 +31,7 @@ async function waitsFor(run: WorkflowRun<unknown>, name: string): Promise<void> 
 }
 
 const told = async (run: WorkflowRun<unknown>, ...whats: readonly string[]): Promise<(string | undefined)[]> =>
-  (await run.history(patient)).filter(({ what }) => whats.includes(what)).map(({ name }) => name);
+  (await run.history(longTimeout)).filter(({ what }) => whats.includes(what)).map(({ name }) => name);
 
 const cases: Cases<Subject> = {
   'steps run once each, in order, and appear in the history': async (subject) => {
@@ -48,38 +47,38 @@ const cases: Cases<Subject> = {
       },
       5,
     );
-    assert.equal(await run.result(patient), 6);
+    assert.equal(await run.result(longTimeout), 6);
     assert.deepEqual(seen, [`one 1 ${run.id}/0`]);
     assert.deepEqual(await told(run, 'done'), ['one', 'two']);
     assert.deepEqual(
-      (await run.history({ last: 2, ...patient })).map(({ name }) => name),
+      (await run.history({ last: 2, ...longTimeout })).map(({ name }) => name),
       ['two', 'done'],
     );
-    const { state, steps, endedAt, workflow } = await run.status(patient);
+    const { state, steps, endedAt, workflow } = await run.status(longTimeout);
     assert.deepEqual([state, steps, workflow], ['done', 2, 'work']);
     assert.ok(endedAt !== undefined);
   },
 
   'a run waits for a node that defines its workflow': async (subject) => {
     const [{ workflows }] = subject.nodes;
-    const run = await workflows.start<string>('later', 'x', patient);
-    assert.equal((await run.status(patient)).state, 'waiting');
+    const run = await workflows.start<string>('later', 'x', longTimeout);
+    assert.equal((await run.status(longTimeout)).state, 'waiting');
     nodeAt(subject, 2).workflows.define('later', async (_, input: string) => `${input}!`);
-    assert.equal(await run.result(patient), 'x!');
+    assert.equal(await run.result(longTimeout), 'x!');
   },
 
   'reusing an id returns the same run, and is rejected with another input': async (subject) => {
     nodeAt(subject, 1).workflows.define('work', async (flow, input: string) => flow.step('say', () => input));
     const [{ workflows }] = subject.nodes;
-    const options = { id: 'only', ...patient };
+    const options = { id: 'only', ...longTimeout };
     const [first, second] = await Promise.all([1, 2].map(() => workflows.start('work', 'a', options)));
-    assert.deepEqual([await first?.result(patient), await second?.result(patient)], ['a', 'a']);
+    assert.deepEqual([await first?.result(longTimeout), await second?.result(longTimeout)], ['a', 'a']);
     await failure('ALREADY_EXISTS', workflows.start('work', 'b', options), { id: 'only' });
     assert.deepEqual(
-      (await workflows.list(patient)).map(({ id }) => id),
+      (await workflows.list(longTimeout)).map(({ id }) => id),
       ['only'],
     );
-    assert.deepEqual(await workflows.list({ open: true, ...patient }), []);
+    assert.deepEqual(await workflows.list({ open: true, ...longTimeout }), []);
   },
 
   "after a step's last retry fails, finished steps are undone in reverse order": async (subject) => {
@@ -100,7 +99,7 @@ const cases: Cases<Subject> = {
         { retries: 2, backoffMs: 1, ...options },
       );
     });
-    const { data, message } = await failure('WORKFLOW_FAILED', run.result(patient), { state: 'failed' });
+    const { data, message } = await failure('WORKFLOW_FAILED', run.result(longTimeout), { state: 'failed' });
     assert.match(message, /no more paper/);
     assert.equal((data['error'] as { code: string }).code, 'HANDLER_FAILED');
     assert.deepEqual([tries, undone], [3, ['announce /1/undo', 'ship /0/undo']]);
@@ -115,7 +114,7 @@ const cases: Cases<Subject> = {
         return (error as QuorateError).data['code'];
       }
     });
-    assert.equal(await run.result(patient), 'TIMED_OUT');
+    assert.equal(await run.result(longTimeout), 'TIMED_OUT');
   },
 
   'a call that fails before it is awaited throws where it is awaited': async (subject) => {
@@ -126,7 +125,7 @@ const cases: Cases<Subject> = {
       const text = await flow.step('text', () => 'text');
       return [text, ...(await Promise.all(early.map((one) => one.catch(({ code }) => code))))];
     });
-    assert.deepEqual(await run.result(patient), ['text', 'HANDLER_FAILED', 'HANDLER_FAILED', 'TIMED_OUT']);
+    assert.deepEqual(await run.result(longTimeout), ['text', 'HANDLER_FAILED', 'HANDLER_FAILED', 'TIMED_OUT']);
   },
 
   'inputs, results, signals, questions and approvals may be large': async (subject) => {
@@ -143,21 +142,21 @@ const cases: Cases<Subject> = {
       },
       large('input'),
     );
-    await Promise.all([run.signal('mail', large('mail'), patient), run.signal('mail', 'short', patient)]);
+    await Promise.all([run.signal('mail', large('mail'), longTimeout), run.signal('mail', 'short', longTimeout)]);
     await waitsFor(run, 'publish');
-    assert.equal((await run.status(patient)).waitsFor[0]?.question, large('question'));
+    assert.equal((await run.status(longTimeout)).waitsFor[0]?.question, large('question'));
     const fetched = async (largeValues: boolean) =>
-      (await run.history({ largeValues, ...patient })).find(({ name }) => name === 'fetch');
+      (await run.history({ largeValues, ...longTimeout })).find(({ name }) => name === 'fetch');
     assert.equal((await fetched(true))?.value, large('page'));
     assert.equal((await fetched(false))?.omittedBytes, large('page').length + 5);
-    await run.approve('publish', { approved: true, note: large('note') }, patient);
+    await run.approve('publish', { approved: true, note: large('note') }, longTimeout);
     const expected = [large('input'), large('page'), `${large('child')}!`, large('mail'), 'short', large('note')];
-    assert.deepEqual(await run.result(patient), expected);
+    assert.deepEqual(await run.result(longTimeout), expected);
   },
 
   'an oversized result fails its step with a clear error': async (subject) => {
     const run = await begin(subject, (flow) => flow.step('large', tooLarge, { retries: 9 }));
-    const { message } = await failure('WORKFLOW_FAILED', run.result(patient));
+    const { message } = await failure('WORKFLOW_FAILED', run.result(longTimeout));
     assert.match(message, /The result of a step can have at most 64 MiB/);
   },
 
@@ -166,12 +165,12 @@ const cases: Cases<Subject> = {
     const code = (flow: Flow, input: string): Promise<string> => flow.event('go').then(() => input);
     nodeAt(subject, 1).workflows.define('work', code, { keepMs: Number.POSITIVE_INFINITY });
     for (const input of ['first', 'second']) {
-      const run = await workflows.start('work', input, { id: 'only', ...patient });
-      await failure('NOT_PERMITTED', run.delete(patient), { reason: 'open' });
-      await run.signal('go', undefined, patient);
-      assert.equal(await run.result(patient), input);
-      await run.delete(patient);
-      await failure('NOT_FOUND', run.status(patient), { id: 'only' });
+      const run = await workflows.start('work', input, { id: 'only', ...longTimeout });
+      await failure('NOT_PERMITTED', run.delete(longTimeout), { reason: 'open' });
+      await run.signal('go', undefined, longTimeout);
+      assert.equal(await run.result(longTimeout), input);
+      await run.delete(longTimeout);
+      await failure('NOT_FOUND', run.status(longTimeout), { id: 'only' });
     }
   },
 
@@ -179,9 +178,9 @@ const cases: Cases<Subject> = {
     const [{ workflows }] = subject.nodes;
     const began = Promise.withResolvers<void>();
     nodeAt(subject, 1).workflows.define('work', () => began.resolve(), { keepMs: 1_000 });
-    await workflows.start('work', undefined, patient);
+    await workflows.start('work', undefined, longTimeout);
     await began.promise;
-    await eventually('the run is forgotten', async () => (await workflows.list(patient)).length === 0);
+    await eventually('the run is forgotten', async () => (await workflows.list(longTimeout)).length === 0);
   },
 
   'a cancelled run aborts its steps and undoes them': async (subject) => {
@@ -201,10 +200,10 @@ const cases: Cases<Subject> = {
       await flow.step('never', () => undone.push('never'));
     });
     await reached.promise;
-    await run.cancel(patient);
-    await failure('WORKFLOW_FAILED', run.result(patient), { state: 'cancelled' });
+    await run.cancel(longTimeout);
+    await failure('WORKFLOW_FAILED', run.result(longTimeout), { state: 'cancelled' });
     assert.deepEqual(undone, ['late', 'ship']);
-    await failure('NOT_PERMITTED', run.cancel(patient), { state: 'cancelled' });
+    await failure('NOT_PERMITTED', run.cancel(longTimeout), { state: 'cancelled' });
   },
 
   'a run receives signals in order, including early ones, and a wait can time out': async (subject) => {
@@ -214,9 +213,9 @@ const cases: Cases<Subject> = {
       const late = await flow.event('never', { timeoutMs: 1 }).catch((error: QuorateError) => error.code);
       return [first, second, late];
     });
-    await run.signal('paid', 1, patient);
-    await run.signal('paid', { by: 'ada' }, patient);
-    assert.deepEqual(await run.result(patient), [1, { by: 'ada' }, 'TIMED_OUT']);
+    await run.signal('paid', 1, longTimeout);
+    await run.signal('paid', { by: 'ada' }, longTimeout);
+    assert.deepEqual(await run.result(longTimeout), [1, { by: 'ada' }, 'TIMED_OUT']);
   },
 
   'an approval can be granted or denied, but only while it is pending': async (subject) => {
@@ -227,13 +226,13 @@ const cases: Cases<Subject> = {
       });
     });
     await waitsFor(run, 'build');
-    const { waitsFor: waits } = await run.status(patient);
+    const { waitsFor: waits } = await run.status(longTimeout);
     assert.deepEqual(waits[0]?.question, { tag: 'v1' });
-    await failure('NOT_FOUND', run.approve('publish', true, patient), { open: ['build'] });
-    await run.approve('build', { approved: true, by: 'ada' }, patient);
+    await failure('NOT_FOUND', run.approve('publish', true, longTimeout), { open: ['build'] });
+    await run.approve('build', { approved: true, by: 'ada' }, longTimeout);
     await waitsFor(run, 'publish');
-    await run.approve('publish', { approved: false, by: 'bob', note: 'on a Friday?' }, patient);
-    const { message } = await failure('WORKFLOW_FAILED', run.result(patient));
+    await run.approve('publish', { approved: false, by: 'bob', note: 'on a Friday?' }, longTimeout);
+    const { message } = await failure('WORKFLOW_FAILED', run.result(longTimeout));
     assert.match(message, /ada: 'publish' was not approved by bob: on a Friday\?/);
   },
 
@@ -248,14 +247,14 @@ const cases: Cases<Subject> = {
       await counted;
     });
     await waitsFor(run, 'go');
-    await run.pause(patient);
-    await run.signal('go', undefined, patient);
+    await run.pause(longTimeout);
+    await run.signal('go', undefined, longTimeout);
     await waitsFor(run, 'next');
-    assert.equal((await run.status(patient)).state, 'paused');
+    assert.equal((await run.status(longTimeout)).state, 'paused');
     assert.equal(steps, 0);
-    await run.signal('next', undefined, patient);
-    await run.resume(patient);
-    await run.result(patient);
+    await run.signal('next', undefined, longTimeout);
+    await run.resume(longTimeout);
+    await run.result(longTimeout);
     assert.equal(steps, 1);
   },
 
@@ -277,7 +276,7 @@ const cases: Cases<Subject> = {
       );
       return [...doubled, ...(await flow.all([() => flow.sleep(1), () => flow.step('last', () => 'last')]))];
     });
-    assert.deepEqual(await run.result(patient), [...numbers(12).map((n) => n * 4), undefined, 'last']);
+    assert.deepEqual(await run.result(longTimeout), [...numbers(12).map((n) => n * 4), undefined, 'last']);
     assert.equal(most, 3);
   },
 
@@ -291,12 +290,12 @@ const cases: Cases<Subject> = {
     });
     const child = subject.nodes[0].workflows.get('stuck');
     await eventually('the second child has begun', async () =>
-      (await subject.nodes[0].workflows.list(patient)).some(({ id }) => id === child.id),
+      (await subject.nodes[0].workflows.list(longTimeout)).some(({ id }) => id === child.id),
     );
     await waitsFor(child, 'never');
-    await run.cancel(patient);
-    await failure('WORKFLOW_FAILED', child.result(patient), { state: 'cancelled' });
-    await failure('WORKFLOW_FAILED', run.result(patient), { state: 'cancelled' });
+    await run.cancel(longTimeout);
+    await failure('WORKFLOW_FAILED', child.result(longTimeout), { state: 'cancelled' });
+    await failure('WORKFLOW_FAILED', run.result(longTimeout), { state: 'cancelled' });
   },
 
   'concurrency limits the steps of all runs, and waiting for a child takes no slot': async (subject) => {
@@ -311,8 +310,8 @@ const cases: Cases<Subject> = {
       return depth > 0 ? flow.child('work', depth - 1) : 'done';
     };
     workflows.define('work', code, { concurrency: 2 });
-    const runs = await Promise.all([1, 2, 3, 4, 5].map((depth) => workflows.start('work', depth, patient)));
-    for (const run of runs) assert.equal(await run.result(patient), 'done');
+    const runs = await Promise.all([1, 2, 3, 4, 5].map((depth) => workflows.start('work', depth, longTimeout)));
+    for (const run of runs) assert.equal(await run.result(longTimeout), 'done');
     assert.equal(most, 2);
   },
 
@@ -331,7 +330,7 @@ const cases: Cases<Subject> = {
       workflows.get('any').result({ timeoutMs: '5s' as unknown as number }),
     );
     assert.deepEqual(wrongFields(late), ['timeoutMs']);
-    await failure('NOT_FOUND', workflows.get('nothing').result(patient), { id: 'nothing' });
+    await failure('NOT_FOUND', workflows.get('nothing').result(longTimeout), { id: 'nothing' });
     await failure('PAYLOAD_TOO_LARGE', workflows.start('work', tooLarge()));
   },
 
@@ -347,7 +346,7 @@ const cases: Cases<Subject> = {
         { backoffMs: 1 },
       ),
     );
-    assert.equal(await run.result(patient), 1);
+    assert.equal(await run.result(longTimeout), 1);
   },
 
   'a non-function is rejected where a function is expected': async (subject) => {
@@ -356,7 +355,7 @@ const cases: Cases<Subject> = {
       const ended = await Promise.all(calls.map((call) => failure('INVALID_ARGUMENT', call)));
       return ended.map(wrongFields);
     });
-    assert.deepEqual(await run.result(patient), [['run'], ['each'], ['tasks']]);
+    assert.deepEqual(await run.result(longTimeout), [['run'], ['each'], ['tasks']]);
   },
 };
 

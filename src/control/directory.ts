@@ -6,10 +6,10 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
+import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, join } from 'node:path';
-import { isSystemError } from '../base/catching.ts';
+import { basename, dirname, join } from 'node:path';
+import { isOneOf, isSystemError } from '../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
 
@@ -77,6 +77,22 @@ export function controlDirectories(
   const others = new Set(places.flatMap((place) => (place ? [ownIn(place)] : [])));
   others.delete(first);
   return [first, ...others];
+}
+
+/** Links to the socket from where commands of earlier releases look for it, and returns the links. */
+export function linkTo(path: string): string[] {
+  const others = controlDirectories().filter((directory) => directory !== dirname(path));
+  return others.flatMap((directory) => {
+    const link = join(directory, basename(path));
+    try {
+      prepareControlDirectory(directory);
+      symlinkSync(path, link);
+      return [link];
+    } catch (error) {
+      if (!isOneOf(error, 'CONTROL_UNAVAILABLE', isSystemError)) throw error;
+      return []; // The node works without it, and those commands report what is wrong with their directory.
+    }
+  });
 }
 
 function temporaryAtLogin(env: NodeJS.ProcessEnv, { temporaryQuery }: System): string | undefined {

@@ -4,9 +4,9 @@ import { withoutMark } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
+import { parseTerms } from './criteria-syntax.ts';
 import { parseMessage } from './json.ts';
 import { jsonFault } from './json-faults.ts';
-import { parseTerms } from './terms.ts';
 
 type Schema<T> = v.GenericSchema<unknown, T>;
 

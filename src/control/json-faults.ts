@@ -61,7 +61,10 @@ function after(pattern: RegExp, text: string, at: number): number {
   return pattern.test(text) ? pattern.lastIndex : at;
 }
 
-/** Follows the grammar of RFC 8259, without recursion. */
+/**
+ * Follows the grammar of RFC 8259, without recursion. `jsonc-parser` cannot do this here: an application that is bundled
+ * with it fails to load, and it names neither the place of a fault within a string nor one in a deeply nested text.
+ */
 function firstFault(text: string): Fault | undefined {
   const closers: string[] = [];
   const afterValue = (): Expected => (closers.length === 0 ? 'the end' : 'a comma');

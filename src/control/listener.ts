@@ -1,13 +1,12 @@
 /** Listens for control connections at a path in the control directory: on a Unix socket, or on a named pipe. */
 
 import { once } from 'node:events';
-import { chmodSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, renameSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
-import { basename, dirname, join } from 'node:path';
-import { isOneOf, isSystemError } from '../base/catching.ts';
+import { dirname } from 'node:path';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
-import { controlDirectories, prepareControlDirectory } from './directory.ts';
+import { prepareControlDirectory } from './directory.ts';
 import { ControlPipe } from './pipe.ts';
 
 export interface Listener {
@@ -61,22 +60,6 @@ export async function listenAt(
         pipe?.close();
       }),
   };
-}
-
-/** Links to the socket from where commands of earlier releases look for it, and returns the links. */
-export function linkTo(path: string): string[] {
-  const others = controlDirectories().filter((directory) => directory !== dirname(path));
-  return others.flatMap((directory) => {
-    const link = join(directory, basename(path));
-    try {
-      prepareControlDirectory(directory);
-      symlinkSync(path, link);
-      return [link];
-    } catch (error) {
-      if (!isOneOf(error, 'CONTROL_UNAVAILABLE', isSystemError)) throw error;
-      return []; // The node works without it, and those commands report what is wrong with their directory.
-    }
-  });
 }
 
 const notOpened = (path: string, why: string, cause?: unknown): QuorateError =>

@@ -16,9 +16,9 @@ import { isNodeId } from '../base/identity/node-id.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { controlDirectory, socketPath } from './directory.ts';
+import { controlDirectory, linkTo, socketPath } from './directory.ts';
 import { type Facts, gatherFacts } from './facts.ts';
-import { type Listener, linkTo, listenAt } from './listener.ts';
+import { type Listener, listenAt } from './listener.ts';
 import type { ask } from './operations.ts';
 import {
   asClientFrame,

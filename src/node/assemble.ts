@@ -4,8 +4,8 @@
  */
 
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
-import { LeftOutboxes } from '../agents/outbox/left-outboxes.ts';
 import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
+import { OrphanedOutboxes } from '../agents/outbox/orphaned-outboxes.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../agents/schedules/driver.ts';
 import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
@@ -237,7 +237,7 @@ export async function assemble<Custom>(
   // The outbox may hold items left by an earlier process.
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
   if (options.mode === 'hybrid') {
-    const left = new LeftOutboxes({
+    const left = new OrphanedOutboxes({
       coordination: coordination.coordination,
       tools: coordination.tools,
       entries: stores.entries,

@@ -1,6 +1,6 @@
 /** The buttons that change something, and their guards against a click that was meant for something else. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Act } from '../control/overview/overview.ts';
+import type { Action } from '../control/overview/overview.ts';
 import { AskError, askOnce, changed } from './link.ts';
 import { Command } from './pieces.tsx';
 
@@ -14,7 +14,7 @@ addEventListener('pointermove', ({ pointerType, clientX: x, clientY: y }) => {
 });
 
 interface Props {
-  readonly acts: readonly Act[];
+  readonly acts: readonly Action[];
   /** Whether the buttons answer a question, which the user must have had the chance to read. */
   readonly isAnswer?: boolean;
 }
@@ -28,11 +28,11 @@ export function Acts(props: Props) {
 function Buttons({ acts, isAnswer = false }: Props) {
   const [said, setSaid] = useState<{ readonly text: string; readonly command?: string }>();
   /** The action that waits for typed text, or for a confirmation. */
-  const [begun, setBegun] = useState<Act>();
+  const [begun, setBegun] = useState<Action>();
   const [answer, setAnswer] = useState('');
   const [isBusy, setBusy] = useState(false);
   const { box, isSettled, isUnderMouse } = useArrival();
-  const run = async (act: Act): Promise<void> => {
+  const run = async (act: Action): Promise<void> => {
     setBusy(true);
     try {
       await askOnce(act.operation, { ...act.input, ...(act.asks && { [act.asks]: answer }) });
@@ -46,7 +46,7 @@ function Buttons({ acts, isAnswer = false }: Props) {
     }
     setBusy(false);
   };
-  const onClick = (act: Act, isByMouse: boolean): void => {
+  const onClick = (act: Action, isByMouse: boolean): void => {
     setSaid(undefined);
     if (isAnswer && isByMouse && isUnderMouse.current) {
       isUnderMouse.current = false;

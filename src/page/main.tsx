@@ -8,7 +8,7 @@ import { Agents, Agreement, Held, Protection, RecentEvents, SlowCalls, Unused, V
 import { Mesh } from './pieces.tsx';
 import { Schedules } from './schedules.tsx';
 import { Results } from './search.tsx';
-import { Sheet, thingIn } from './sheet.tsx';
+import { Sheet, selectionIn } from './sheet.tsx';
 import { current, start } from './state.ts';
 import { Storage } from './storage.tsx';
 import { Work } from './work.tsx';
@@ -16,12 +16,12 @@ import { Work } from './work.tsx';
 function App() {
   const { link, mesh, now } = current();
   const [sought, setSought] = useState('');
-  const [thing, setThing] = useState(thingIn(location.hash));
+  const [selection, setThing] = useState(selectionIn(location.hash));
   const field = useRef<HTMLInputElement>(null);
   /** The element that had the focus before the search field. */
   const before = useRef<HTMLElement>(null);
   useEffect(() => {
-    const onHash = (): void => setThing(thingIn(location.hash));
+    const onHash = (): void => setThing(selectionIn(location.hash));
     const onKey = (event: KeyboardEvent): void => {
       const isTyping = event.target instanceof HTMLInputElement;
       if (event.key === '/' && !isTyping) {
@@ -106,7 +106,7 @@ function App() {
           </>
         )}
       </main>
-      {thing !== undefined && <Sheet key={`${thing.sort} ${thing.id}`} {...thing} onClose={close} />}
+      {selection !== undefined && <Sheet key={`${selection.sort} ${selection.id}`} {...selection} onClose={close} />}
     </Mesh.Provider>
   );
 }

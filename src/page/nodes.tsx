@@ -1,6 +1,8 @@
 /** The nodes, by zone. */
+
 import type { MemberRow } from '../control/overview/overview.ts';
-import { Dot, isThere, linkTo, moodOf, ms, plural, Section, useMesh } from './pieces.tsx';
+import { toneOf } from '../control/overview/words.ts';
+import { Dot, isThere, linkTo, ms, plural, Section, useMesh } from './pieces.tsx';
 
 /** Above this number of nodes, each is shown as a dot without a name. */
 const maxNamed = 60;
@@ -60,9 +62,9 @@ function Zone({
               <a
                 href={linkTo('node', id)}
                 title={`${name}: ${state}${rttMs === undefined ? '' : `, ${ms(rttMs)}`}`}
-                class={moodOf(state)}
+                class={toneOf(state)}
               >
-                <Dot mood={moodOf(state)} />
+                <Dot tone={toneOf(state)} />
                 <span>{name}</span>
                 {!isDense && <small>{id === mesh.node.id ? 'this node' : state === 'alive' ? ms(rttMs) : state}</small>}
               </a>

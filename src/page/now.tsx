@@ -1,10 +1,12 @@
 /** The top of the page: a one-sentence summary, followed by the concerns and their advice. */
+
 import { headlineOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
+import type { Tone } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
-import { Ago, count, Dot, isThere, linkTo, type Mood, plural, useMesh } from './pieces.tsx';
+import { Ago, count, Dot, isThere, linkTo, plural, useMesh } from './pieces.tsx';
 
-const moodOf: Readonly<Record<Concern['sort'], Mood>> = {
+const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
   decide: 'doubtful',
   broken: 'bad',
   doubtful: 'doubtful',
@@ -48,8 +50,8 @@ const keyOf = ({ sort, what, about, acts }: Concern): string =>
 /** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
 function Item({ sort, what, why, advice, since, acts, about, isSaid }: Concern & { readonly isSaid: boolean }) {
   return (
-    <li class={moodOf[sort]}>
-      <Dot mood={moodOf[sort]} />
+    <li class={toneOf[sort]}>
+      <Dot tone={toneOf[sort]} />
       <div>
         {!isSaid && <h3>{what}</h3>}
         {why !== undefined && <p>{why}</p>}

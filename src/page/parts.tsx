@@ -1,5 +1,7 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
+
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
+import { toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import {
   Ago,
@@ -9,7 +11,6 @@ import {
   figure,
   Line,
   linkTo,
-  moodOf,
   ms,
   NodeName,
   plural,
@@ -47,7 +48,7 @@ export function Held() {
 function Holding({ sort, name, node, agent, purpose, isHeld, since, act }: Hold) {
   return (
     <li>
-      <Dot mood={isHeld ? 'good' : 'doubtful'} />
+      <Dot tone={isHeld ? 'good' : 'doubtful'} />
       <div>
         <b>{name}</b> <small>{sort}</small>
         <p>
@@ -97,8 +98,8 @@ export function Agents() {
                   <ul class="nodes">
                     {agentsShown.map(({ id, state }) => (
                       <li key={id}>
-                        <a href={linkTo('agent', id)} class={moodOf(state)}>
-                          <Dot mood={moodOf(state)} />
+                        <a href={linkTo('agent', id)} class={toneOf(state)}>
+                          <Dot tone={toneOf(state)} />
                           <span>{id}</span>
                         </a>
                       </li>
@@ -124,10 +125,10 @@ function rateOf(calls: Overview['calls']['agents']): string {
 
 /** Shows the proportion of each mood as a segmented bar. */
 function Share({ states }: { readonly states: readonly string[] }) {
-  const moods = Map.groupBy(states, moodOf);
-  const parts = (['good', 'doubtful', 'bad', 'quiet'] as const).flatMap((mood) => {
-    const number = moods.get(mood)?.length ?? 0;
-    return number === 0 ? [] : [<i key={mood} class={mood} style={{ flexGrow: number }} />];
+  const tones = Map.groupBy(states, toneOf);
+  const parts = (['good', 'doubtful', 'bad', 'quiet'] as const).flatMap((tone) => {
+    const number = tones.get(tone)?.length ?? 0;
+    return number === 0 ? [] : [<i key={tone} class={tone} style={{ flexGrow: number }} />];
   });
   return (
     <span class="share" aria-hidden="true">
@@ -185,7 +186,7 @@ export function Agreement() {
       <ul class="rows">
         {validators.map(({ id, isPrimary, view, executed, lag = 0, isActive }) => (
           <li key={id}>
-            <Dot mood={view === undefined ? 'bad' : lag > 16 || isActive !== true ? 'doubtful' : 'good'} />
+            <Dot tone={view === undefined ? 'bad' : lag > 16 || isActive !== true ? 'doubtful' : 'good'} />
             <div>
               <NodeName id={id} /> {isPrimary && <small class="tag">leads</small>}
               <p>
@@ -214,7 +215,7 @@ export function SlowCalls() {
       <ul class="events">
         {slowest.slice(0, 6).map(({ at, agent, method, ms: taken, error }) => (
           <li key={`${at} ${agent} ${taken}`}>
-            <Dot mood={error === undefined ? 'good' : 'bad'} />
+            <Dot tone={error === undefined ? 'good' : 'bad'} />
             <p>
               <a href={linkTo('agent', agent)}>{agent}</a> {method} {error !== undefined && <small>{error}</small>}
             </p>
@@ -235,7 +236,7 @@ export function Protection() {
       <ul class="rows">
         {breakers.map(({ id, agent, state, failures, calls, reason }) => (
           <li key={`${id} ${agent}`}>
-            <Dot mood={moodOf(state)} />
+            <Dot tone={toneOf(state)} />
             <div>
               <b>{id}</b> <small>breaker for {agent}</small>
               <p>
@@ -246,7 +247,7 @@ export function Protection() {
         ))}
         {limits.map((limit) => (
           <li key={limit.id}>
-            <Dot mood={limit.pausedUntil !== undefined || limit.waiting > 0 ? 'doubtful' : 'good'} />
+            <Dot tone={limit.pausedUntil !== undefined || limit.waiting > 0 ? 'doubtful' : 'good'} />
             <div>
               <b>{limit.id}</b>{' '}
               <small>limit{limit.perSecond !== undefined && ` of ${figure(limit.perSecond)} a second`}</small>
@@ -256,7 +257,7 @@ export function Protection() {
         ))}
         {monitors.map(({ id, metric, aggregation, value, level }) => (
           <li key={id}>
-            <Dot mood={moodOf(level)} />
+            <Dot tone={toneOf(level)} />
             <div>
               <b>{id}</b> <small>monitor</small>
               <p>
@@ -307,7 +308,7 @@ export function RecentEvents() {
             <ol class="events">
               {some.map(({ nr, at, level, what, text, times }) => (
                 <li key={nr}>
-                  <Dot mood={moodOf(level)} />
+                  <Dot tone={toneOf(level)} />
                   <p>
                     <b>{what}</b> {text}
                     {times !== undefined && ` (${count(times)}×)`}

@@ -1,7 +1,9 @@
 /** Components and formatting helpers that all sections of the page share. */
+
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useState } from 'preact/hooks';
 import type { Overview } from '../control/overview/overview.ts';
+import { type Tone, toneOf } from '../control/overview/words.ts';
 import type { Point } from './state.ts';
 
 export interface Shown {
@@ -15,31 +17,18 @@ export const useMesh = (): Shown => useContext(Mesh);
 /** Returns the URL fragment that opens the details of an item. */
 export const linkTo = (sort: string, id: string): string => `#${new URLSearchParams({ [sort]: id })}`;
 
-export type Mood = 'good' | 'doubtful' | 'bad' | 'quiet';
-
-const moods: Readonly<Record<string, Mood>> = {
-  ...Object.fromEntries(
-    ['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good', 'held'].map((word) => [word, 'good']),
-  ),
-  ...Object.fromEntries(
-    ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'bad', 'broken'].map((word) => [word, 'bad']),
-  ),
-  ...Object.fromEntries(['left', 'removed', 'cancelled', 'ended', 'plain', 'ready'].map((word) => [word, 'quiet'])),
-};
-export const moodOf = (state: string): Mood => moods[state] ?? 'doubtful';
-
 /** Reports whether a member counts as present. A suspect node is usually still alive. */
 export const isThere = (state: string): boolean => state === 'alive' || state === 'suspect';
 
-/** Shows a status dot. Each mood has its own shape as well as its own colour. */
-export function Dot({ mood }: { readonly mood: Mood }) {
-  return <i class={`dot ${mood}`} aria-hidden="true" />;
+/** Shows a status dot. Each tone has its own shape as well as its own colour. */
+export function Dot({ tone }: { readonly tone: Tone }) {
+  return <i class={`dot ${tone}`} aria-hidden="true" />;
 }
 
 export function State({ of }: { readonly of: string }) {
   return (
     <span class="state">
-      <Dot mood={moodOf(of)} />
+      <Dot tone={toneOf(of)} />
       {of}
     </span>
   );

@@ -45,7 +45,7 @@ function Summary(run: RunPage) {
   const { state, node, startedAt, endedAt, now, version, continued, trouble, waits, acts } = run;
   const relatives = { 'child of': run.parent, 'rerun of': run.rerunOf, 'run again as': run.rerunAs };
   const [first, ...causes] = trouble;
-  const mood = state === 'waiting' ? 'doubtful' : 'bad';
+  const tone = state === 'waiting' ? 'doubtful' : 'bad';
   return (
     <>
       <p class="lead">
@@ -71,8 +71,8 @@ function Summary(run: RunPage) {
       {(first !== undefined || waits.length > 0) && (
         <ul class="concerns">
           {first !== undefined && (
-            <li class={mood}>
-              <Dot mood={mood} />
+            <li class={tone}>
+              <Dot tone={tone} />
               <div>
                 <p>{first}</p>
                 {causes.length > 0 && <pre>{causes.join('\n')}</pre>}
@@ -91,7 +91,7 @@ function Summary(run: RunPage) {
 function Wait({ kind, name, since, question, acts }: RunWait) {
   return (
     <li>
-      <Dot mood="doubtful" />
+      <Dot tone="doubtful" />
       <div>
         <h3>{kind === 'approval' ? `It asks: ${name}?` : `It waits for the event ${name}`}</h3>
         {question !== undefined && <Text {...question} />}

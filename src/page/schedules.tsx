@@ -1,12 +1,12 @@
 /** The schedules, and the details of one. */
 import type { ScheduleRow, TickRow } from '../control/overview/overview.ts';
-import { moodOfSchedule, ticksInWords } from '../control/overview/words.ts';
+import { type Tone, ticksInWords, toneOf, toneOfSchedule } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
-import { count, Dot, Facts, Few, linkTo, type Mood, moodOf, Section, Title, useMesh } from './pieces.tsx';
+import { count, Dot, Facts, Few, linkTo, Section, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
-const order: readonly Mood[] = ['bad', 'doubtful', 'good', 'quiet'];
-const rankOf = (schedule: ScheduleRow): number => order.indexOf(moodOfSchedule(schedule));
+const order: readonly Tone[] = ['bad', 'doubtful', 'good', 'quiet'];
+const rankOf = (schedule: ScheduleRow): number => order.indexOf(toneOfSchedule(schedule));
 
 export function Schedules() {
   const { mesh, now } = useMesh();
@@ -19,7 +19,7 @@ export function Schedules() {
           <ul class="rows">
             {some.map((schedule) => (
               <li key={schedule.name}>
-                <Dot mood={moodOfSchedule(schedule)} />
+                <Dot tone={toneOfSchedule(schedule)} />
                 <div>
                   <a href={linkTo('schedule', schedule.name)}>
                     <b>{schedule.name}</b>
@@ -58,7 +58,7 @@ export function ScheduleSheet({ id }: { readonly id: string }) {
     <>
       <Title sort="schedule">{id}</Title>
       <p class="lead state">
-        <Dot mood={state === 'active' ? 'good' : moodOfSchedule(found)} />
+        <Dot tone={state === 'active' ? 'good' : toneOfSchedule(found)} />
         {state}
       </p>
       {(problem ?? unread) !== undefined && <p class="lost">{problem?.message ?? unread}</p>}
@@ -82,7 +82,7 @@ export function ScheduleSheet({ id }: { readonly id: string }) {
       <ol class="rows">
         {answer?.recent.map(({ at, state: outcome, id: work, error, isTriggered }) => (
           <li key={`${at} ${work}`}>
-            <Dot mood={outcome === 'open' ? 'good' : outcome === 'forgotten' ? 'quiet' : moodOf(outcome)} />
+            <Dot tone={outcome === 'open' ? 'good' : outcome === 'forgotten' ? 'quiet' : toneOf(outcome)} />
             <div>
               {work !== undefined && target.sort === 'workflow' ? (
                 <a href={linkTo('run', work)}>{timeOf(at)}</a>

@@ -1,13 +1,13 @@
 /** Searches all named items of the overview. */
 import type { Overview } from '../control/overview/overview.ts';
-import { moodOfSchedule } from '../control/overview/words.ts';
-import { Dot, Few, linkTo, type Mood, moodOf, useMesh } from './pieces.tsx';
+import { type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
+import { Dot, Few, linkTo, useMesh } from './pieces.tsx';
 
 interface Found {
   readonly sort: string;
   readonly name: string;
   readonly about: string;
-  readonly mood: Mood;
+  readonly tone: Tone;
   readonly href?: string;
 }
 
@@ -36,9 +36,9 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
       <Few of={found} most={50}>
         {(some) => (
           <ul class="rows">
-            {some.map(({ sort, name, about, mood, href }) => (
+            {some.map(({ sort, name, about, tone, href }) => (
               <li key={`${sort} ${name} ${about}`}>
-                <Dot mood={mood} />
+                <Dot tone={tone} />
                 <div>
                   {href === undefined ? <b>{name}</b> : <a href={href}>{name}</a>} <small>{sort}</small>
                   <p>{about}</p>
@@ -57,14 +57,14 @@ function everything(mesh: Overview): Found[] {
   const nameOf = (node: string | undefined): string => (node === undefined ? '' : (names.get(node) ?? node.slice(-8)));
   return [
     ...mesh.members.map(({ id, name, state, zone }) => {
-      return { sort: 'node', name, about: `${state}, zone ${zone}`, mood: moodOf(state), href: linkTo('node', id) };
+      return { sort: 'node', name, about: `${state}, zone ${zone}`, tone: toneOf(state), href: linkTo('node', id) };
     }),
     ...mesh.agents.map(({ id, state, capabilities, node }) => {
       return {
         sort: 'agent',
         name: id,
         about: `${[...capabilities, state].join(', ')}, on ${nameOf(node)}`,
-        mood: moodOf(state),
+        tone: toneOf(state),
         href: linkTo('agent', id),
       };
     }),
@@ -73,39 +73,39 @@ function everything(mesh: Overview): Found[] {
         sort,
         name,
         about: [agent, nameOf(node), purpose].filter(Boolean).join(', '),
-        mood: isHeld ? 'good' : 'doubtful',
+        tone: isHeld ? 'good' : 'doubtful',
       } as const;
     }),
     ...mesh.queues.map(
-      ({ queue }) => ({ sort: 'queue', name: queue, about: '', mood: 'good', href: linkTo('queue', queue) }) as const,
+      ({ queue }) => ({ sort: 'queue', name: queue, about: '', tone: 'good', href: linkTo('queue', queue) }) as const,
     ),
     ...mesh.runs.map(({ id, workflow, state }) => ({
       sort: 'run',
       name: id,
       about: `${workflow}, ${state}`,
-      mood: moodOf(state),
+      tone: toneOf(state),
       href: linkTo('run', id),
     })),
     ...mesh.schedules.map((schedule) => ({
       sort: 'schedule',
       name: schedule.name,
       about: `${schedule.target.name}, ${schedule.when}`,
-      mood: moodOfSchedule(schedule),
+      tone: toneOfSchedule(schedule),
       href: linkTo('schedule', schedule.name),
     })),
     ...mesh.variables.map(
       ({ name, value }) =>
-        ({ sort: 'variable', name, about: String(value ?? ''), mood: 'good', href: linkTo('variable', name) }) as const,
+        ({ sort: 'variable', name, about: String(value ?? ''), tone: 'good', href: linkTo('variable', name) }) as const,
     ),
     ...mesh.breakers.map(({ id, agent, state }) => ({
       sort: 'breaker',
       name: id,
       about: `${state} for ${agent}`,
-      mood: moodOf(state),
+      tone: toneOf(state),
     })),
-    ...mesh.limits.map(({ id }) => ({ sort: 'limit', name: id, about: '', mood: 'good' }) as const),
+    ...mesh.limits.map(({ id }) => ({ sort: 'limit', name: id, about: '', tone: 'good' }) as const),
     ...mesh.events
       .toReversed()
-      .map(({ what, text, level }) => ({ sort: 'event', name: what, about: text, mood: moodOf(level) })),
+      .map(({ what, text, level }) => ({ sort: 'event', name: what, about: text, tone: toneOf(level) })),
   ];
 }

@@ -15,14 +15,16 @@ const sheets = {
   queue: QueueSheet,
   schedule: ScheduleSheet,
 } as const;
-export type Thing = { readonly sort: keyof typeof sheets; readonly id: string };
+export type Selection = { readonly sort: keyof typeof sheets; readonly id: string };
 
-export function thingIn(hash: string): Thing | undefined {
+export function selectionIn(hash: string): Selection | undefined {
   const [[sort, id] = []] = new URLSearchParams(hash.slice(1));
-  return id !== undefined && Object.hasOwn(sheets, sort as string) ? { sort: sort as Thing['sort'], id } : undefined;
+  return id !== undefined && Object.hasOwn(sheets, sort as string)
+    ? { sort: sort as Selection['sort'], id }
+    : undefined;
 }
 
-export function Sheet({ sort, id, onClose }: Thing & { readonly onClose: () => void }) {
+export function Sheet({ sort, id, onClose }: Selection & { readonly onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => dialog.current?.showModal(), []);
   const Content = sheets[sort];

@@ -1,12 +1,14 @@
 /** The steps of a run, as bars on a common time axis. */
+
 import { useState } from 'preact/hooks';
 import { duration } from '../base/reporting/duration.ts';
 import type { RunPage, StepRow } from '../control/overview/details.ts';
+import type { Tone } from '../control/overview/words.ts';
 import { type Axis, axisOf, type Span } from './axis.ts';
 import { Values } from './excerpts.tsx';
-import { count, Dot, linkTo, type Mood } from './pieces.tsx';
+import { count, Dot, linkTo } from './pieces.tsx';
 
-const moods: Readonly<Record<string, Mood>> = {
+const tones: Readonly<Record<string, Tone>> = {
   running: 'good',
   done: 'good',
   failed: 'bad',
@@ -15,7 +17,7 @@ const moods: Readonly<Record<string, Mood>> = {
   withdrawn: 'quiet',
   undone: 'quiet',
 };
-const moodOf = ({ state }: StepRow): Mood => moods[state] ?? 'doubtful';
+const toneOf = ({ state }: StepRow): Tone => tones[state] ?? 'doubtful';
 const isWait = ({ kind }: StepRow): boolean => kind !== 'step' && kind !== 'child';
 const percent = (part: number): string => `${(part * 100).toFixed(3)}%`;
 
@@ -81,14 +83,14 @@ function Step({ id, runState, step, span, axis }: StepProps) {
     ...(state === 'done' ? [] : [state === 'notUndone' ? 'not undone' : state]),
     ...(tries > 1 ? [`${count(tries)} tries`] : []),
   ];
-  const looks = [moodOf(step), isWait(step) && 'wait', tries > 1 && 'retried', endedAt === undefined && 'open'];
+  const looks = [toneOf(step), isWait(step) && 'wait', tries > 1 && 'retried', endedAt === undefined && 'open'];
   return (
     <li>
       <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
         <summary>
           <span class="step" title={name}>
             <small>{number}</small>
-            <Dot mood={moodOf(step)} />
+            <Dot tone={toneOf(step)} />
             <b>{name}</b>
             <small>{notes.join(', ')}</small>
           </span>

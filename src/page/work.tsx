@@ -1,9 +1,9 @@
 /** The queues and the runs, and the details of one queue. */
 import type { GroupLimits } from '../control/overview/overview.ts';
-import { heldBackInWords, limitsInWords } from '../control/overview/words.ts';
+import { heldBackInWords, limitsInWords, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
-import { Ago, count, Dot, Facts, Few, linkTo, moodOf, NodeName, plural, Section, Title, useMesh } from './pieces.tsx';
+import { Ago, count, Dot, Facts, Few, linkTo, NodeName, plural, Section, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
 const taskStates = ['done', 'running', 'asking', 'ready', 'waiting', 'failed', 'cancelled'] as const;
@@ -37,7 +37,7 @@ export function Work() {
             <ul class="rows">
               {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor }) => (
                 <li key={id}>
-                  <Dot mood={moodOf(state)} />
+                  <Dot tone={toneOf(state)} />
                   <div>
                     <a href={linkTo('run', id)}>
                       <b>{id}</b>
@@ -80,7 +80,7 @@ export function QueueSheet({ id }: { readonly id: string }) {
       <ul class="rows">
         {shown.map(({ key, state, group, node, agent, said, changedAt }) => (
           <li key={key}>
-            <Dot mood={moodOf(state)} />
+            <Dot tone={toneOf(state)} />
             <div>
               <b>{key}</b> <small>{group === undefined ? state : `${state}, ${group}`}</small>
               <p>
@@ -126,7 +126,7 @@ function Groups({ queue }: { readonly queue: string }) {
           <ul class="rows">
             {some.map(({ group, running, ready, waiting, limits, heldBack }) => (
               <li key={group ?? ''}>
-                <Dot mood={heldBack === undefined ? 'good' : 'doubtful'} />
+                <Dot tone={heldBack === undefined ? 'good' : 'doubtful'} />
                 <div>
                   <b>{group ?? 'Without a group'}</b> <small>{limitsInWords(limits)}</small>
                   <p>

@@ -1,4 +1,7 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
+import type { GroupDefinition } from '../protocols/coordination/group/definition.ts';
+import type { StoreFiles, StoreName } from '../protocols/coordination/group/state/stores.ts';
+import { type ChunkStore, MemoryChunkStore } from '../storage/chunk-store.ts';
 import type { LogFile, LogFiles } from '../storage/log-files.ts';
 
 export class MemoryFiles implements LogFiles {
@@ -50,4 +53,30 @@ function extended(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<Ar
   const longer = new Uint8Array(new ArrayBuffer(2 * length), 0, length);
   longer.set(bytes);
   return longer;
+}
+
+/** The stores of a simulated validator. They outlive its processes. */
+export class MemoryStores implements StoreFiles {
+  readonly #stores = new Map<StoreName, ChunkStore>();
+
+  async openStore(_: GroupDefinition, name: StoreName): Promise<ChunkStore> {
+    const store = this.#stores.get(name) ?? new MemoryChunkStore();
+    this.#stores.set(name, store);
+    return store;
+  }
+
+  async removeStore(_: GroupDefinition, name: StoreName): Promise<void> {
+    this.#stores.delete(name);
+  }
+
+  /** Returns an independent copy. */
+  copy(): MemoryStores {
+    const copy = new MemoryStores();
+    for (const [name, store] of this.#stores) {
+      const twin = new MemoryChunkStore();
+      for (const chunk of store.names('', Number.POSITIVE_INFINITY)) twin.put(chunk, store.get(chunk) as Uint8Array);
+      copy.#stores.set(name, twin);
+    }
+    return copy;
+  }
 }

@@ -25,8 +25,7 @@ import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import { MemoryChunkStore } from '../storage/chunk-store.ts';
-import { MemoryFiles } from './memory-files.ts';
-import { MemoryStores } from './memory-stores.ts';
+import { MemoryFiles, MemoryStores } from './memory-files.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 
 /** A tuple with one mesh per node, if the number of nodes is known at compile time. */
@@ -104,7 +103,7 @@ export async function startSimulation(options: ResolvedSimulation): Promise<Simu
 }
 
 /** The state of one node across restarts. */
-interface Place {
+interface PersistentNode {
   readonly identity: Identity;
   readonly options: ResolvedOptions;
   epoch: number;
@@ -124,7 +123,7 @@ const maxBootstrap = 10;
 
 class Simulation implements SimulatedMesh {
   readonly #world: SimulatedWorld;
-  readonly #places: readonly Place[];
+  readonly #persistentNodes: readonly PersistentNode[];
   /** Shared by all nodes, so that each signature is verified only once. */
   readonly #verifier = new SignatureVerifier({ pool: false });
   /** The meshes of all incarnations. */
@@ -142,7 +141,7 @@ class Simulation implements SimulatedMesh {
     const identities = nodes.map(() => createIdentity(this.#world.rng.bytes(32)));
     const members = identities.filter((_, index) => nodes[index]?.mode !== 'hybrid');
     const founders = members.slice(0, validators).map(({ id }) => id);
-    this.#places = identities.map((identity, index) => {
+    this.#persistentNodes = identities.map((identity, index) => {
       const options = nodes[index] as ResolvedOptions;
       zones.set(identity.id, options.zone);
       // `durable` would require a data directory. The simulated disk persists the validator's log instead.
@@ -158,8 +157,8 @@ class Simulation implements SimulatedMesh {
   }
 
   async start(): Promise<void> {
-    for (const place of this.#places) await this.#boot(place);
-    const count = this.#places.length;
+    for (const persistent of this.#persistentNodes) await this.#boot(persistent);
+    const count = this.#persistentNodes.length;
     while (!this.nodes.every((mesh) => mesh.status().members.alive === count)) {
       if (this.now > longestStartMs) {
         throw new QuorateError(
@@ -173,7 +172,7 @@ class Simulation implements SimulatedMesh {
   }
 
   get nodes(): readonly Mesh[] {
-    return this.#places.map(({ mesh }) => mesh as Mesh);
+    return this.#persistentNodes.map(({ mesh }) => mesh as Mesh);
   }
 
   get now(): number {
@@ -208,20 +207,20 @@ class Simulation implements SimulatedMesh {
 
   crash(node: Mesh): void {
     this.resume(node);
-    const place = this.#placeOf(node);
-    const network = place.network as SimulatedNetwork;
+    const persistent = this.#placeOf(node);
+    const network = persistent.network as SimulatedNetwork;
     // Application code cannot be killed. It keeps running without a network, and writes to a disk that is discarded.
-    place.disks = place.disks.map((disk) => disk.copy());
+    persistent.disks = persistent.disks.map((disk) => disk.copy());
     for (const peer of network.peers()) network.hangUp(peer);
     void network.stop();
     void node.stop();
   }
 
   async restart(node: Mesh): Promise<Mesh> {
-    const place = this.#placeOf(node);
+    const persistent = this.#placeOf(node);
     this.resume(node);
-    if (place.network?.listening === true) await node.stop();
-    return this.#boot(place);
+    if (persistent.network?.listening === true) await node.stop();
+    return this.#boot(persistent);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -231,21 +230,21 @@ class Simulation implements SimulatedMesh {
     await this.#time;
   }
 
-  async #boot(place: Place): Promise<Mesh> {
+  async #boot(persistent: PersistentNode): Promise<Mesh> {
     this.#checkRunning();
-    const { identity, options } = place;
-    const [files, meshFiles] = place.disks as [SimulatedDisk, SimulatedDisk];
-    const epoch = ++place.epoch;
+    const { identity, options } = persistent;
+    const [files, meshFiles] = persistent.disks as [SimulatedDisk, SimulatedDisk];
+    const epoch = ++persistent.epoch;
     const network = this.#world.network(identity, {
       meshName: options.mesh,
       epoch,
       version,
       onError: (error, where) => options.logger.error(`${where}: ${messageOf(error)}`),
     });
-    const bootstrap = this.#places.flatMap((other) =>
-      other !== place && other.network?.listening === true ? other.network.addresses() : [],
+    const bootstrap = this.#persistentNodes.flatMap((other) =>
+      other !== persistent && other.network?.listening === true ? other.network.addresses() : [],
     );
-    place.network = network;
+    persistent.network = network;
     const { clock } = network;
     const ignore = (): void => undefined; // The disk never fails.
     const journal = await FeedJournal.open({
@@ -276,7 +275,7 @@ class Simulation implements SimulatedMesh {
       },
     );
     this.#meshes.push(mesh);
-    place.mesh = mesh;
+    persistent.mesh = mesh;
     return mesh;
   }
 
@@ -284,9 +283,9 @@ class Simulation implements SimulatedMesh {
     if (this.#isOver) throw new QuorateError('STOPPED', 'This simulation has ended; start another with simulateMesh.');
   }
 
-  #placeOf(mesh: Mesh): Place {
-    const place = this.#places.find((each) => each.mesh === mesh);
-    if (place !== undefined) return place;
+  #placeOf(mesh: Mesh): PersistentNode {
+    const persistent = this.#persistentNodes.find((each) => each.mesh === mesh);
+    if (persistent !== undefined) return persistent;
     throw new QuorateError(
       'INVALID_ARGUMENT',
       'That is not a node of this simulation. A restarted node has a new Mesh: take it from `nodes`.',

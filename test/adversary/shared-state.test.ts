@@ -12,7 +12,7 @@ import { encodeLimitEntry } from '../../src/protocols/infrastructure/limiter/lim
 import { DDSketch } from '../../src/protocols/infrastructure/monitor/ddsketch.ts';
 import type { Alert } from '../../src/protocols/infrastructure/monitor/monitor.ts';
 import { alertValue, monitorValue } from '../../src/protocols/infrastructure/monitor/monitor-entries.ts';
-import { measureDigest, monitorTerms } from '../../src/protocols/infrastructure/monitor/monitor-options.ts';
+import { measureDigest, monitorConfig } from '../../src/protocols/infrastructure/monitor/monitor-options.ts';
 import { selfKey, selfValue } from '../../src/protocols/membership/entries.ts';
 import type { CallContext } from '../../src/protocols/messaging/messaging.ts';
 import { digestOf } from '../../src/protocols/variables/definition.ts';
@@ -204,7 +204,7 @@ function lies(attacker: Attacker, n = 0): { readonly variables: Entries; readonl
     },
     entries: {
       'monitor/answers': monitorValue({
-        digest: measureDigest(monitorTerms(answers)),
+        digest: measureDigest(monitorConfig(answers)),
         birth: wallNow - n,
         measured: { sketch, coveredMs: n },
       }),

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { concernsOfWork } from '../../src/control/overview/concerns.ts';
-import { agentsOf } from '../../src/control/overview/known.ts';
+import { agentsOf } from '../../src/control/overview/local-state.ts';
 import type { AgentContext, Mesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { beside, meet, node } from '../mesh/mesh-nodes.ts';

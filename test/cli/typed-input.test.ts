@@ -139,6 +139,13 @@ it('finds a fault in exactly the texts that JSON.parse refuses', () => {
   fc.assert(property, { seed: 1, numRuns: 2_000 });
 });
 
+it('finds a fault at any depth', () => {
+  expect(jsonFault(`${'['.repeat(100_000)}True`)).toMatchObject({
+    column: 100_001,
+    cause: expect.stringMatching(/no True/),
+  });
+});
+
 describe('standard input', () => {
   it('carries a message of many MiB', async () => {
     const message = 'page '.repeat(1_000_000);

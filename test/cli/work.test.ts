@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
-import { readHeld } from '../../src/control/overview/agreed.ts';
+import { readHeld } from '../../src/control/overview/agreed-state.ts';
 import { concernsOfWork } from '../../src/control/overview/concerns.ts';
 import { createMesh, type Mesh, NonRetryableError, type WorkflowRun } from '../../src/index.ts';
 import { run } from './ran.ts';

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { parseTerms } from '../../src/control/criteria-syntax.ts';
 import { parseMessage, toJson } from '../../src/control/json.ts';
 import { readValue, untagged, writeValue } from '../../src/control/json-form.ts';
 import { measureJson } from '../../src/control/json-size.ts';
-import { parseTerms } from '../../src/control/terms.ts';
 
 const tags = ['$bytes', '$date', '$bigint', '$number', '$map', '$error', '$object'];
 const key = fc.oneof(fc.constantFrom(...tags, '__proto__', 'rawJSON'), fc.string());

@@ -6,8 +6,8 @@ import { HybridClock } from '../../src/base/runtime/hlc.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
 import { ownerOf } from '../../src/protocols/sharing/owner.ts';
-import { Audience } from '../../src/protocols/variables/affected/audience.ts';
-import type { News } from '../../src/protocols/variables/affected/notice-queue.ts';
+import { AffectedNotifier } from '../../src/protocols/variables/affected/affected-notifier.ts';
+import type { ValueChange } from '../../src/protocols/variables/affected/notice-queue.ts';
 import type { Agreed } from '../../src/protocols/variables/agreed/agreements.ts';
 import { MapAgreements } from '../../src/protocols/variables/agreed/map-agreements.ts';
 import { beside, directory, meet, node } from './mesh-nodes.ts';
@@ -23,9 +23,9 @@ class Definer {
   readonly mesh: Mesh;
   readonly heard: Agreed[] = [];
   readonly agreements: MapAgreements;
-  readonly audience: Audience;
+  readonly audience: AffectedNotifier;
   readonly hlc = new HybridClock(() => realClock.wallNow());
-  present: News = { value: 0, agreed: false };
+  present: ValueChange = { value: 0, agreed: false };
 
   constructor(mesh: Mesh, definers: ReadonlySet<NodeId>) {
     this.mesh = mesh;
@@ -39,7 +39,7 @@ class Definer {
       stamp: () => this.hlc.now(),
       onError: rethrow,
     };
-    this.audience = new Audience(tools, {
+    this.audience = new AffectedNotifier(tools, {
       name: 'v',
       affects: { capabilities: 'llm' },
       definers: () => [...definers].filter(live),

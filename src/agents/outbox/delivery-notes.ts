@@ -13,7 +13,6 @@ import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { compareNumbers, type MessageNumber } from '../../protocols/messaging/receipts.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { formerEntries } from './former-entries.ts';
 
 const prefix = 'sent ';
 const noteSchema = v.tupleWithRest([v.number(), v.number()], v.custom<NodeId>(isNodeId));
@@ -90,4 +89,14 @@ export class DeliveryNotes {
     const [epoch, count, ...nodes] = output;
     return { number: [epoch, count], nodes };
   }
+}
+
+/** Returns the entries that the previous process of this node wrote under keys with this prefix. */
+export function formerEntries(
+  { self }: SharedEntries,
+  former: readonly FormerFeed[],
+  prefix: string,
+): [string, Value][] {
+  const ours = former.filter(({ author, store }) => author === self && store === 'entries');
+  return ours.flatMap((feed) => [...feed.entries]).filter(([key]) => key.startsWith(prefix));
 }

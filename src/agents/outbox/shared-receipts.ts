@@ -24,7 +24,7 @@ import {
   readTicket,
 } from '../../protocols/messaging/receipts.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { formerEntries } from './former-entries.ts';
+import { formerEntries } from './delivery-notes.ts';
 
 const prefix = 'applied ';
 /**
@@ -80,8 +80,8 @@ export class SharedReceipts implements Receipts {
       const receipt = entries.of(key).get(node) ?? new Map(entries.hiddenOf(key)).get(node);
       const there = outcomeIn(receipt, ticket.number, agent);
       if (there !== undefined) return there;
-      const standing = entries.standing(node);
-      if (standing !== 'live' && standing !== 'gone') unsure.push(node);
+      const liveness = entries.livenessOf(node);
+      if (liveness !== 'live' && liveness !== 'gone') unsure.push(node);
     }
     return unsure.length === 0 ? undefined : { error: unknownOutcome(agent, 'moved', unsure[0]) };
   }

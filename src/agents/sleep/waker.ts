@@ -30,7 +30,7 @@ export interface Supervised {
 
 export interface WakerParts {
   readonly clock: Clock;
-  readonly entries: Pick<SharedEntries, 'self' | 'standing' | 'nameOf'>;
+  readonly entries: Pick<SharedEntries, 'self' | 'livenessOf' | 'nameOf'>;
   readonly registry: Pick<Registry, 'lookup'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;

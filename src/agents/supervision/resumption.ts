@@ -6,7 +6,7 @@ import { Emitter } from '../../base/runtime/emitter.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Member, Membership } from '../../protocols/membership/membership.ts';
-import { isLive } from '../../protocols/sharing/living-feeds.ts';
+import { isLive } from '../../protocols/sharing/live-node-feeds.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { isKindKey, parseOnce, reportEntry, reportKey } from './entries.ts';
 import {

@@ -113,7 +113,7 @@ export class Scheduler {
     // A node that has just defined the kind may be placing the same agent.
     if (lost === undefined) return declarations.isSettled(kind);
     // The suspects may become unreachable too, and turn out to be the larger side of a partition.
-    return entries.standing(lost) !== 'silent' || !isUnclear();
+    return entries.livenessOf(lost) !== 'silent' || !isUnclear();
   }
 
   #assign(id: AgentId, newest: WrittenSpec, host: NodeId | undefined, isAside: boolean): void {

@@ -82,7 +82,7 @@ export class SpecStore {
   }
 
   isLive(node: NodeId): boolean {
-    return this.#entries.standing(node) === 'live';
+    return this.#entries.livenessOf(node) === 'live';
   }
 
   ids(): readonly AgentId[] {
@@ -224,7 +224,7 @@ export class SpecStore {
 
   /** Returns whether the host is unreachable but not yet forgotten. It may be cut off and still run the agent. */
   isAway({ host }: Spec): boolean {
-    const standing = host === undefined ? 'unknown' : this.#entries.standing(host);
+    const standing = host === undefined ? 'unknown' : this.#entries.livenessOf(host);
     return standing === 'silent' || standing === 'gone';
   }
 

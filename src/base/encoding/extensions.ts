@@ -5,14 +5,14 @@
  */
 import type { Value } from '../value.ts';
 
-/** No CBOR item starts with this byte. So an earlier release refuses such a value, and does not misread it. */
+/** No CBOR item starts with this byte. So a reader without extensions refuses such a value, and does not misread it. */
 export const extendedMark = 0xfe;
 export const isExtended = (encoded: Uint8Array): boolean => encoded[0] === extendedMark;
 
 /** `text` is on a byte string of UTF-16LE, and `error` on a `Thrown`. */
 export const tags = { text: 51_000, error: 51_001 } as const;
 
-/** The field in which the getters of an instance travel. It needs no mark: an earlier release sees one more field. */
+/** The field in which the getters of an instance travel. It needs no mark: other readers see one more field. */
 export const gettersField = 'quorate.getters';
 
 /** An error as it is encoded. */

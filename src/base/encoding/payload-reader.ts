@@ -10,13 +10,12 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
-import { dateOfSeconds, halfFloat } from './canonical-forms.ts';
+import { dateOfSeconds, dateOfText, halfFloat, hintTags } from './canonical-forms.ts';
 import { copyBytes } from './copy-bytes.ts';
 import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
 import { KeyCache } from './key-cache.ts';
 import { collide } from './map-keys.ts';
 import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
-import { dateOfText, hintTags } from './other-forms.ts';
 import { asciiText, shortText } from './short-texts.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */

@@ -25,7 +25,7 @@ const storedInert: Reading = { ...maxStored, raise: inert };
 /** Accepts what `decodeLarge` accepts, but only to check or compare it. */
 export const decodeInert = (bytes: Uint8Array): Decoded => decoded(bytes, storedInert);
 
-/** Returns the value with sorted keys, as an earlier release encodes it. What has no such form is returned as it is. */
+/** Returns the value with sorted keys. What has no such form is returned as it is. */
 export function canonical(bytes: Uint8Array): Uint8Array {
   const read = decodeInert(bytes);
   if (!read.ok) return bytes;

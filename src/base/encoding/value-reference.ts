@@ -10,7 +10,7 @@ export interface ValueReference {
 /** The maximum encoded size of a large value. */
 export const maxLargeValueBytes = 64 << 20;
 
-/** No CBOR item starts with this byte. So a release that has no references refuses one, and does not misread it. */
+/** No CBOR item starts with this byte. So a reader that expects a value refuses one, and does not misread it. */
 const marker = 0xff;
 const length = 1 + 32 + 4;
 const digestLength = 32;

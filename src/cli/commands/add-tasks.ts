@@ -15,10 +15,10 @@ import { readable } from '../../control/shell/readable.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { paint, plural } from '../../control/text.ts';
 import type { Value } from '../../index.ts';
-import { asking } from '../asking.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { readLines, sourceOf } from '../input.ts';
+import { asking } from '../operation-command.ts';
 import { reportError } from '../output.ts';
 
 const batchLines = 1_000;

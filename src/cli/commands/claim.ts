@@ -4,9 +4,9 @@ import { expandBraces, maxPatterns, parsePatterns } from '../../base/checks/path
 import { QuorateError } from '../../base/errors.ts';
 import { listClaims, claim as operation } from '../../control/operations/claims.ts';
 import { paint } from '../../control/text.ts';
-import { asking } from '../asking.ts';
 import { type CliCommand, command } from '../command.ts';
 import { heldHelp, killAfterMs, runHolding } from '../holding.ts';
+import { asking } from '../operation-command.ts';
 
 /** The most that the paths of a claim may take, with room for its other terms. */
 const maxPathBytes = 12 * 1024;
@@ -14,7 +14,7 @@ const maxQueryLength = 256;
 
 /** Returns the names of the paths. Imported lazily, so that other commands start faster. */
 async function namesOf(paths: readonly string[]): Promise<readonly string[]> {
-  const { namesOfTyped } = await import('../../integrations/sessions/typed-paths.ts');
+  const { namesOfTyped } = await import('../../integrations/sessions/checkout.ts');
   return [...new Set(paths.flatMap((path) => namesOfTyped(path, process.cwd())))];
 }
 

@@ -1,17 +1,17 @@
 /** Lays out text for a terminal of limited width. */
+
 import { stripVTControlCharacters } from 'node:util';
+import type { Tone } from '../../control/overview/words.ts';
 import { paint } from '../../control/text.ts';
 
-export type Mood = 'good' | 'doubtful' | 'bad' | 'quiet';
-
-const signs: Readonly<Record<Mood, string>> = {
+const signs: Readonly<Record<Tone, string>> = {
   good: paint.green('●'),
   doubtful: paint.yellow('○'),
   bad: paint.red('◆'),
   quiet: paint.dim('·'),
 };
 
-export const signOf = (mood: Mood): string => signs[mood];
+export const signOf = (tone: Tone): string => signs[tone];
 
 const widthOf = (text: string): number => stripVTControlCharacters(text).length;
 
@@ -35,7 +35,7 @@ export function wrap(text: string, width: number): string[] {
 }
 
 export interface Row {
-  readonly mood?: Mood;
+  readonly tone?: Tone;
   readonly name: string;
   readonly about?: string;
   /** Aligned to the right. */
@@ -43,9 +43,9 @@ export interface Row {
 }
 
 /** Formats a row. `name` has priority, and `about` gets the remaining width. */
-export function row({ mood, name, about = '', end = '' }: Row, width: number): string {
-  const sign = mood === undefined ? '' : `${signOf(mood)} `;
-  const room = width - (mood === undefined ? 0 : 2) - (end === '' ? 0 : end.length + 2);
+export function row({ tone, name, about = '', end = '' }: Row, width: number): string {
+  const sign = tone === undefined ? '' : `${signOf(tone)} `;
+  const room = width - (tone === undefined ? 0 : 2) - (end === '' ? 0 : end.length + 2);
   const first = cut(name, room);
   const left = room - first.length - 2;
   const second = about === '' || left < 8 ? '' : `  ${cut(about, left)}`;

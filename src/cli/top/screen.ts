@@ -2,24 +2,15 @@
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
-import { moodOfSchedule, ticksInWords } from '../../control/overview/words.ts';
+import { ticksInWords, toneOf, toneOfSchedule } from '../../control/overview/words.ts';
 import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
-import { beside, type Mood, row, signOf, wrap } from './lines.ts';
+import { beside, row, signOf, wrap } from './lines.ts';
 
 /** From this width on, the validators and recent events get a column of their own. */
 const wideColumns = 120;
 const asideColumns = 46;
 /** The maximum number of rows in each list. */
 const maxRows = 8;
-
-const moods: Readonly<Record<string, Mood>> = {
-  ...Object.fromEntries(['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good'].map((word) => [word, 'good'])),
-  ...Object.fromEntries(
-    ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'bad', 'broken'].map((word) => [word, 'bad']),
-  ),
-  ...Object.fromEntries(['left', 'removed', 'cancelled', 'plain'].map((word) => [word, 'quiet'])),
-};
-const moodOf = (state: string): Mood => moods[state] ?? 'doubtful';
 
 export function screenOf(mesh: Overview, columns: number, now: number): string[] {
   if (columns < wideColumns)
@@ -95,7 +86,7 @@ function main(mesh: Overview, width: number, now: number): string[] {
       const middle = times[times.length >> 1];
       return row(
         {
-          mood: away.length === 0 ? 'good' : 'bad',
+          tone: away.length === 0 ? 'good' : 'bad',
           name: zone,
           about,
           end: middle === undefined ? '' : milliseconds(middle),
@@ -105,7 +96,7 @@ function main(mesh: Overview, width: number, now: number): string[] {
     }),
     ...few('Who holds what', holds, ({ name, agent, node, purpose, isHeld }) => {
       const about = `${isHeld ? '' : 'wanted by '}${agent === undefined ? '' : `${agent} on `}${nameOf(node)}${purpose ? `: ${purpose}` : ''}`;
-      return row({ mood: isHeld ? 'good' : 'doubtful', name, about }, width);
+      return row({ tone: isHeld ? 'good' : 'doubtful', name, about }, width);
     }),
     ...few('Work', [...queues.map(queueRow), ...runs.map((run) => runRow(run, nameOf, now))], (line) =>
       row(line, width),
@@ -114,10 +105,10 @@ function main(mesh: Overview, width: number, now: number): string[] {
     ...few(
       'Agents',
       [...byCapability].sort(([, a], [, b]) => b - a),
-      ([name, number]) => row({ mood: 'good', name, about: plural(number, 'agent') }, width),
+      ([name, number]) => row({ tone: 'good', name, about: plural(number, 'agent') }, width),
     ),
     ...few('Queued messages', busy, ({ agent, queued, running }) =>
-      row({ mood: 'doubtful', name: agent, about: `${queued} queued, ${running} running` }, width),
+      row({ tone: 'doubtful', name: agent, about: `${queued} queued, ${running} running` }, width),
     ),
     ...few('Variables', variables, ({ name, value, unit = '', contributions, problem }) => {
       const shown = typeof value === 'number' ? figure(value) : (value ?? '–');
@@ -130,20 +121,20 @@ function main(mesh: Overview, width: number, now: number): string[] {
       'Protection',
       [
         ...breakers.map(({ id, agent, state, reason }) => ({
-          mood: moodOf(state),
+          tone: toneOf(state),
           name: id,
           about: `${state} for ${agent}${reason && `: ${reason}`}`,
         })),
         ...limits.map(
           ({ id, refused, waiting }) =>
             ({
-              mood: waiting > 0 ? 'doubtful' : 'good',
+              tone: waiting > 0 ? 'doubtful' : 'good',
               name: id,
               about: `${refused} refused, ${waiting} waiting`,
             }) as const,
         ),
         ...monitors.map(({ id, level, metric, value }) => ({
-          mood: moodOf(level),
+          tone: toneOf(level),
           name: id,
           about: `${metric} is ${value === undefined ? 'not measured yet' : figure(value)}`,
         })),
@@ -153,10 +144,9 @@ function main(mesh: Overview, width: number, now: number): string[] {
   ];
 }
 
-/** A node of an earlier release sends no schedules. */
-function schedulesOf({ schedules = [] }: Overview, width: number, now: number): string[] {
+function schedulesOf({ schedules }: Overview, width: number, now: number): string[] {
   return few('Schedules', schedules, (one) =>
-    row({ mood: moodOfSchedule(one), name: one.name, about: ticksInWords(one, now) }, width),
+    row({ tone: toneOfSchedule(one), name: one.name, about: ticksInWords(one, now) }, width),
   );
 }
 
@@ -164,8 +154,8 @@ const taskStates = ['running', 'asking', 'ready', 'waiting', 'failed', 'done'] a
 
 function queueRow({ queue, tasks, isPaused }: Overview['queues'][number]) {
   const about = taskStates.flatMap((state) => (tasks[state] ? [`${tasks[state]} ${state}`] : [])).join(', ');
-  const mood = (tasks['failed'] ?? 0) > 0 ? 'bad' : isPaused ? 'doubtful' : 'good';
-  return { mood, name: queue, about: `${isPaused ? 'paused; ' : ''}${about || 'empty'}` } as const;
+  const tone = (tasks['failed'] ?? 0) > 0 ? 'bad' : isPaused ? 'doubtful' : 'good';
+  return { tone, name: queue, about: `${isPaused ? 'paused; ' : ''}${about || 'empty'}` } as const;
 }
 
 function runRow(
@@ -176,7 +166,7 @@ function runRow(
   const waits = waitsFor.length === 0 ? '' : `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`;
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   return {
-    mood: moodOf(state),
+    tone: toneOf(state),
     name: id,
     about: `${state}${where}, ${plural(steps, 'step')} done${waits}`,
     end: ago(startedAt, now),
@@ -193,7 +183,7 @@ function aside({ events, agreement, members, storage = [] }: Overview, width: nu
       validators.map(({ id, isPrimary, view, lag = 0 }) =>
         row(
           {
-            mood: view === undefined ? 'bad' : lag > 16 ? 'doubtful' : 'good',
+            tone: view === undefined ? 'bad' : lag > 16 ? 'doubtful' : 'good',
             name: nameOf(id),
             about: view === undefined ? 'does not answer' : isPrimary ? 'leads' : '',
           },
@@ -211,7 +201,7 @@ function aside({ events, agreement, members, storage = [] }: Overview, width: nu
     ),
     ...few('Recent events', events.toReversed(), ({ at, level, what, text, times }) =>
       row(
-        { mood: moodOf(level), name: `${what} ${text}${times === undefined ? '' : ` (${times}×)`}`, end: ago(at, now) },
+        { tone: toneOf(level), name: `${what} ${text}${times === undefined ? '' : ` (${times}×)`}`, end: ago(at, now) },
         width,
       ),
     ),

@@ -4,13 +4,13 @@ import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { inUse } from '../text.ts';
 
-interface Patience {
+interface WaitOptions {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
 /** Reads the usage of each group of validators that has a quorum, which also refreshes the node's health. */
-export async function readStorage({ coordination, membership }: Mesh, patience: Patience): Promise<Finding[]> {
+export async function readStorage({ coordination, membership }: Mesh, waitOptions: WaitOptions): Promise<Finding[]> {
   const status = coordination.status();
   const groups = [
     { scope: 'cluster', prefix: '', group: status },
@@ -20,7 +20,7 @@ export async function readStorage({ coordination, membership }: Mesh, patience: 
   return Promise.all(
     reachable.map(async ({ scope, prefix }) => {
       try {
-        return ok(`${prefix}storage`, `${inUse(await coordination.storage({ scope, ...patience }))} are in use`);
+        return ok(`${prefix}storage`, `${inUse(await coordination.storage({ scope, ...waitOptions }))} are in use`);
       } catch (error) {
         if (!isQuorateError(error) || error.data['reason'] !== 'not-converted') {
           const advice = "Check the validators with 'quorate validators', then run this again.";

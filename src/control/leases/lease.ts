@@ -28,7 +28,7 @@ export const act = v.object({
   value: v.optional(v.custom<Value>(() => true)),
   retry: v.optional(v.boolean()),
 });
-export type Act = v.InferOutput<typeof act>;
+export type LeaseRequest = v.InferOutput<typeof act>;
 
 export interface Renewal {
   readonly expiresInMs: number;

@@ -1,4 +1,4 @@
-/** Gives each node a keeper of leases, and brings a holder's request to the keeper that has its lease. */
+/** Gives each node a table of leases, and routes a holder's request to the node that has its lease. */
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
@@ -6,50 +6,50 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { type Bounds, LeaseKeeper } from './keeper.ts';
-import { type Act, act, leaseLost, type Renewal, readLeaseId } from './lease.ts';
+import { act, type LeaseRequest, leaseLost, type Renewal, readLeaseId } from './lease.ts';
+import { type Bounds, LeaseTable } from './lease-table.ts';
 
 const bounds: Bounds = { leases: 10_000, bytes: 256 * 1024 * 1024 };
-/** How long a request waits for news of a keeper that has only just started. */
+/** How long a request waits for news of a node whose table has only just started. */
 const newsMs = 3_000;
 
 /** By registry, because `--scope` puts a new proxy around the mesh for each request. */
-const keepers = new WeakMap<Mesh['registry'], Promise<LeaseKeeper>>();
+const tables = new WeakMap<Mesh['registry'], Promise<LeaseTable>>();
 
 const agentOf = (node: string): string => `quorate/leases/${node}`;
 
-/** Returns the keeper of this node. The first call starts it. */
-export function keeperOf(mesh: Mesh): Promise<LeaseKeeper> {
-  const known = keepers.get(mesh.registry);
+/** Returns the table of this node. The first call starts it. */
+export function leaseTableOf(mesh: Mesh): Promise<LeaseTable> {
+  const known = tables.get(mesh.registry);
   if (known !== undefined) return known;
   const started = start(mesh).catch((error: unknown) => {
-    keepers.delete(mesh.registry);
+    tables.delete(mesh.registry);
     throw error;
   });
-  keepers.set(mesh.registry, started);
+  tables.set(mesh.registry, started);
   return started;
 }
 
-async function start(mesh: Mesh): Promise<LeaseKeeper> {
-  const keeper = new LeaseKeeper(mesh.id, realClock, bounds);
-  if (mesh.status().mode === 'local') return keeper;
+async function start(mesh: Mesh): Promise<LeaseTable> {
+  const table = new LeaseTable(mesh.id, realClock, bounds);
+  if (mesh.status().mode === 'local') return table;
   const id = agentOf(mesh.id);
   // A renewal must not queue behind results that wait for the validators.
   mesh.setAgentLimits(id, { concurrency: bounds.leases });
-  await mesh.registry.register(id, (message: unknown) => keeper.act(v.parse(act, message)), {
+  await mesh.registry.register(id, (message: unknown) => table.act(v.parse(act, message)), {
     description: 'Holds tasks, locks and claims for the HTTP clients of its node',
   });
-  return keeper;
+  return table;
 }
 
 /** Does what the holder of a lease asks, on whichever node keeps the lease. */
-export async function asHolder(mesh: Mesh, asked: Act, signal: AbortSignal): Promise<Renewal | undefined> {
+export async function asHolder(mesh: Mesh, asked: LeaseRequest, signal: AbortSignal): Promise<Renewal | undefined> {
   const subject = readLeaseId(asked.lease);
   try {
     if (subject.node !== mesh.id) return await passOn(mesh, asked, signal);
-    const keeper = await keepers.get(mesh.registry);
-    if (keeper === undefined) throw leaseLost(subject, 'unknown');
-    return await keeper.act(asked);
+    const table = await tables.get(mesh.registry);
+    if (table === undefined) throw leaseLost(subject, 'unknown');
+    return await table.act(asked);
   } catch (error) {
     const { queue, name, scope } = subject;
     if (asked.action !== 'finish' || queue === undefined || !isForgotten(error)) throw error;
@@ -63,10 +63,10 @@ export async function asHolder(mesh: Mesh, asked: Act, signal: AbortSignal): Pro
 const isForgotten = (error: unknown): boolean =>
   isQuorateError(error, 'GRANT_LOST') && (error.data['reason'] === 'unknown' || error.data['reason'] === 'node-lost');
 
-async function passOn(mesh: Mesh, asked: Act, signal: AbortSignal): Promise<Renewal | undefined> {
+async function passOn(mesh: Mesh, asked: LeaseRequest, signal: AbortSignal): Promise<Renewal | undefined> {
   const subject = readLeaseId(asked.lease);
   const { node } = subject;
-  if (isDown(mesh, node) || !(await hasKeeper(mesh, node, signal))) throw leaseLost(subject, 'node-lost');
+  if (isDown(mesh, node) || !(await hasLeaseTable(mesh, node, signal))) throw leaseLost(subject, 'node-lost');
   try {
     return await mesh.call<Renewal | undefined>(agentOf(node), asked, { signal });
   } catch (error) {
@@ -82,7 +82,7 @@ function isDown(mesh: Mesh, node: string): boolean {
 }
 
 /** Any member can register any id. Only the node itself may see the ids of its leases. */
-async function hasKeeper({ registry }: Mesh, node: string, signal: AbortSignal): Promise<boolean> {
+async function hasLeaseTable({ registry }: Mesh, node: string, signal: AbortSignal): Promise<boolean> {
   const id = agentOf(node);
   const known = await registry.find(id);
   if (known !== undefined) return known.node === node;

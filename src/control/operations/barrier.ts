@@ -58,13 +58,13 @@ export const barrier = operation({
     const met = await mesh.coordination.barrier({ ...options, signal });
     // If the barrier has a deadline, wait beyond it, so that the caller learns how the barrier ended.
     const waitMs = timeoutMs ?? (terms.deadlineMs && !status ? terms.deadlineMs + 10_000 : undefined);
-    const patience = { ...(waitMs && { timeoutMs: waitMs }), signal };
-    if (status) return met.status(patience);
+    const waitOptions = { ...(waitMs && { timeoutMs: waitMs }), signal };
+    if (status) return met.status(waitOptions);
     // With named participants, the node arrives as the participant that it hosts.
-    if (as === undefined && Array.isArray(terms.participants)) return met.arrive(patience);
+    if (as === undefined && Array.isArray(terms.participants)) return met.arrive(waitOptions);
     // A unique name makes two callers on the same node count as two participants.
     const anyone = `cli-${crypto.randomUUID().slice(0, 8)}@${mesh.status().name}`;
-    return met.arrive({ as: as ?? anyone, ...patience });
+    return met.arrive({ as: as ?? anyone, ...waitOptions });
   },
   text: (answer, reader, { id }) =>
     'arrivedCount' in answer ? describeStatus(answer, reader) : describePassage(id, answer),

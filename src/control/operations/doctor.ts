@@ -5,9 +5,9 @@ import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
-import { nothingHeld, readHeld } from '../overview/agreed.ts';
+import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
 import { concernsOfWork, workUnread } from '../overview/concerns.ts';
-import { agentsOf } from '../overview/known.ts';
+import { agentsOf } from '../overview/local-state.ts';
 
 export const doctor = operation({
   name: 'doctor',

@@ -1,8 +1,8 @@
 /** How HTTP clients hold tasks, locks and claims. Clients of the control socket use `held.ts` instead. */
 import * as v from 'valibot';
 import { argument, flag, json, type Kind, option, text, timeout } from '../field.ts';
-import type { Act } from '../leases/lease.ts';
-import { asHolder, keeperOf } from '../leases/leases.ts';
+import type { LeaseRequest } from '../leases/lease.ts';
+import { asHolder, leaseTableOf } from '../leases/leases.ts';
 import { type Fields, type Input, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { claim } from './claims.ts';
@@ -25,7 +25,7 @@ const anyText: Kind<string> = { schema: v.string('must be text'), parse: String 
  */
 const nodeLeaseMs = (leaseMs: number): number => Math.max(defaultLeaseMs, 2 * leaseMs);
 
-const terms = {
+const leaseInput = {
   leaseMs: option(
     '--lease <ms>',
     `how long it stays held without a renewal (default ${defaultLeaseMs})`,
@@ -70,10 +70,10 @@ const acquiring: readonly Operation[] = [
     route: 'tasks take',
     reply: replies.orNothing(takenTask),
     summary: 'wait for the next task of a queue, and hold it under a lease; no reply if there is none in time',
-    input: { queue, as: option('--as <agent>', 'the agent of this node that works on it', text), ...terms },
+    input: { queue, as: option('--as <agent>', 'the agent of this node that works on it', text), ...leaseInput },
     async run(mesh, { queue: name, leaseMs, ...options }, { signal, scope }) {
-      const keeper = await keeperOf(mesh);
-      const taken = await keeper.lease({ queue: name, scope, leaseMs, signal }, () =>
+      const table = await leaseTableOf(mesh);
+      const taken = await table.lease({ queue: name, scope, leaseMs, signal }, () =>
         mesh.coordination.tasks(name).take({ ...options, leaseMs: Math.max(defaultLeaseMs, leaseMs), signal }),
       );
       if (taken === undefined) return undefined;
@@ -86,10 +86,10 @@ const acquiring: readonly Operation[] = [
     name: 'lock acquire',
     reply: grant,
     summary: 'wait for a lock, and hold it under a lease',
-    input: { name: argument('<name>', 'the name of the lock', text), ...terms },
+    input: { name: argument('<name>', 'the name of the lock', text), ...leaseInput },
     async run(mesh, { name, leaseMs, ...options }, { signal }) {
-      const keeper = await keeperOf(mesh);
-      const held = await keeper.lease({ leaseMs, signal }, () =>
+      const table = await leaseTableOf(mesh);
+      const held = await table.lease({ leaseMs, signal }, () =>
         mesh.coordination.lock(name, { ...options, leaseMs: nodeLeaseMs(leaseMs), signal }),
       );
       return held?.lease;
@@ -102,10 +102,10 @@ const acquiringClaims = operation({
   name: 'claims acquire',
   reply: grant,
   summary: 'wait for files or other resources, and hold them under a lease',
-  input: { ...claim.input, ...terms },
+  input: { ...claim.input, ...leaseInput },
   async run(mesh, { paths, leaseMs, ...options }, { signal }) {
-    const keeper = await keeperOf(mesh);
-    const held = await keeper.lease({ leaseMs, signal }, () =>
+    const table = await leaseTableOf(mesh);
+    const held = await table.lease({ leaseMs, signal }, () =>
       mesh.coordination.claim(paths, { ...options, leaseMs: nodeLeaseMs(leaseMs), signal }),
     );
     return held?.lease;
@@ -115,7 +115,7 @@ const acquiringClaims = operation({
 /** Declares an operation that only the holder of a lease can use. */
 function ofHolder<Of extends Fields>(
   declared: Pick<Operation<Of>, 'name' | 'summary' | 'input' | 'reply'>,
-  toAct: (input: Input<Of>) => Act,
+  toAct: (input: Input<Of>) => LeaseRequest,
 ): Operation<Of> {
   return operation({
     ...forApplications,

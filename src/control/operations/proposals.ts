@@ -118,8 +118,8 @@ export const proposals: readonly Operation[] = [
     },
     async run({ coordination }, { id, timeoutMs, certificate: isProofWanted, ...chosen }, { signal }) {
       if (id === undefined) return coordination.openProposals({ ...chosen, signal });
-      const patience = timeoutMs === undefined ? { wait: false } : { timeoutMs };
-      return plain(await coordination.decision(id, { ...patience, signal }), isProofWanted);
+      const waitOptions = timeoutMs === undefined ? { wait: false } : { timeoutMs };
+      return plain(await coordination.decision(id, { ...waitOptions, signal }), isProofWanted);
     },
     text: (answer, reader) => ('accepted' in answer ? describeDecision(answer) : describeOpen(answer, reader)),
     outcome: (answer) => ('accepted' in answer ? outcome(answer) : undefined),

@@ -18,9 +18,9 @@ function pauseCommand(word: 'pause' | 'resume', summary: string): Operation {
     summary,
     input: { queue, timeoutMs },
     async run({ coordination }, { queue: name, ...options }, { signal }) {
-      const patience = { ...options, signal };
-      await coordination.tasks(name)[word](patience);
-      const found = (await coordination.queues(patience)).find((one) => one.queue === name);
+      const waitOptions = { ...options, signal };
+      await coordination.tasks(name)[word](waitOptions);
+      const found = (await coordination.queues(waitOptions)).find((one) => one.queue === name);
       return { queue: name, paused: word === 'pause', ready: found?.tasks.ready ?? 0 };
     },
     text: ({ queue: name, paused, ready }) =>

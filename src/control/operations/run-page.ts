@@ -5,12 +5,12 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { preview } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { act, approvalsOf, cancellingOf } from '../overview/acts.ts';
+import { act, approvalsOf, cancellingOf } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
 import { errorExcerptOf, errorLines, excerptOf, unread } from '../overview/excerpts.ts';
-import type { Act } from '../overview/overview.ts';
+import type { Action } from '../overview/overview.ts';
 import { queue } from './queues.ts';
-import { failureOf, id, oneStep, type Patience, type Run, type Status, type Step } from './runs.ts';
+import { failureOf, id, oneStep, type Run, type Status, type Step, type WaitOptions } from './runs.ts';
 
 const maxSteps = 100;
 /** The number of open children whose state is read. */
@@ -61,16 +61,16 @@ async function readPage(
   all: Mesh['workflows'],
   of: string,
   before: number | undefined,
-  patience: Patience,
+  waitOptions: WaitOptions,
 ): Promise<RunPage> {
   const run = all.get(of);
-  const status = await run.status({ largeValues: false, ...patience });
+  const status = await run.status({ largeValues: false, ...waitOptions });
   const { waitsFor, steps: done, reason, ...facts } = status;
   const [steps, failure] = await Promise.all([
-    run.steps({ last: maxSteps, before, largeValues: false, ...patience }),
-    failureOf(run, status, patience),
+    run.steps({ last: maxSteps, before, largeValues: false, ...waitOptions }),
+    failureOf(run, status, waitOptions),
   ]);
-  const halted = await haltedChildren(all, steps, patience);
+  const halted = await haltedChildren(all, steps, waitOptions);
   const ofChildren = [...halted].map(([child, why]) => `It waits for its child ${child}. ${why}`);
   return {
     ...facts,
@@ -87,14 +87,14 @@ async function readPage(
 async function haltedChildren(
   all: Mesh['workflows'],
   steps: readonly Step[],
-  patience: Patience,
+  waitOptions: WaitOptions,
 ): Promise<Map<string, string>> {
   const open = steps.flatMap(({ child, endedAt }) => (endedAt === undefined && child !== undefined ? [child] : []));
   const found = await Promise.all(
     open.slice(0, maxChildren).map((child) =>
       all
         .get(child)
-        .status({ largeValues: false, ...patience })
+        .status({ largeValues: false, ...waitOptions })
         .catch((error: unknown) => {
           // The parent notes a child before it starts it.
           if (!isQuorateError(error, 'NOT_FOUND')) throw error;
@@ -124,7 +124,7 @@ function waitOf(run: string, wait: Status['waitsFor'][number]): RunWait {
 
 const canRerun = ({ state, endedAt }: Status): boolean => endedAt !== undefined || state === 'stuck';
 
-function actsOf({ id: of, state, endedAt }: Status): Act[] {
+function actsOf({ id: of, state, endedAt }: Status): Action[] {
   const input = { id: of };
   if (state === 'failed')
     return [
@@ -148,10 +148,10 @@ async function withinReason<Item extends { readonly omittedBytes?: number } | un
   return small?.omittedBytes === undefined || small.omittedBytes > maxFetchedBytes ? small : read(true);
 }
 
-async function unfoldRun(run: Run, status: Status, patience: Patience): Promise<Unfolded> {
+async function unfoldRun(run: Run, status: Status, waitOptions: WaitOptions): Promise<Unfolded> {
   const eventOf = async (label: string, end: { first: 1 } | { last: 1 }, command: string): Promise<Excerpt[]> => {
     const event = await withinReason(
-      async (largeValues) => (await run.history({ ...end, largeValues, ...patience }))[0],
+      async (largeValues) => (await run.history({ ...end, largeValues, ...waitOptions }))[0],
     );
     return event?.omittedBytes ? [unread(label, event.omittedBytes, command)] : excerptOf(label, event?.value, command);
   };
@@ -161,8 +161,8 @@ async function unfoldRun(run: Run, status: Status, patience: Patience): Promise<
   return { excerpts: [...input, ...result], acts: [] };
 }
 
-async function unfoldStep(run: Run, status: Status, number: number, patience: Patience): Promise<Unfolded> {
-  const step = await withinReason((largeValues) => oneStep(run, number, { largeValues, ...patience }));
+async function unfoldStep(run: Run, status: Status, number: number, waitOptions: WaitOptions): Promise<Unfolded> {
+  const step = await withinReason((largeValues) => oneStep(run, number, { largeValues, ...waitOptions }));
   const { command } = act('Show', 'workflows steps', { id: run.id }, { flags: { step: String(number) } });
   const hasSucceeded = step.state === 'done' || step.state === 'undone';
   const warning = `Start a new run that repeats this step and all later ones?${status.state === 'stuck' ? ' This run then ends.' : ''}`;

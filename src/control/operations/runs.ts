@@ -7,7 +7,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, text } from '../field.ts';
 import { plainValue, preview, toJson } from '../json.ts';
 import type { Reader } from '../operation.ts';
-import { act, approvalsOf } from '../overview/acts.ts';
+import { act, approvalsOf } from '../overview/actions.ts';
 import { errorLines } from '../overview/excerpts.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
@@ -15,7 +15,7 @@ import { omitted } from './listing.ts';
 export type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
 export type Run = ReturnType<Mesh['workflows']['get']>;
 export type Step = Awaited<ReturnType<Run['steps']>>[number];
-export type Patience = NonNullable<Parameters<Run['pause']>[0]>;
+export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 type Event = Awaited<ReturnType<Run['history']>>[number];
 type Wait = Status['waitsFor'][number];
 
@@ -25,10 +25,10 @@ export const id = argument('<id>', 'the id of the run', text);
 const maxQuestion = 40_000;
 
 /** Returns what the workflow threw, if the run has failed. */
-export async function failureOf(run: Run, { state }: Status, patience: Patience): Promise<Thrown | undefined> {
+export async function failureOf(run: Run, { state }: Status, waitOptions: WaitOptions): Promise<Thrown | undefined> {
   if (state !== 'failed') return undefined;
   try {
-    await run.result(patience);
+    await run.result(waitOptions);
     return undefined;
   } catch (error) {
     if (!isQuorateError(error, 'WORKFLOW_FAILED')) throw error;
@@ -51,9 +51,9 @@ export async function withCommands(
   refusal: QuorateError,
   run: Run,
   isRejection: boolean,
-  patience: Patience,
+  waitOptions: WaitOptions,
 ): Promise<QuorateError> {
-  const { waitsFor } = await run.status({ largeValues: false, ...patience });
+  const { waitsFor } = await run.status({ largeValues: false, ...waitOptions });
   const lines = waitsFor
     .filter(({ kind }) => kind === 'approval')
     .flatMap((wait) => [
@@ -70,7 +70,6 @@ function askedIn(run: string, { question, omittedBytes }: Wait): string {
   return `: ${preview(json, maxQuestion)} (too long to print; read it with ${command})`;
 }
 
-/** A node of an earlier release sends no reason, no relatives and no ids of questions. */
 export function describeRun(status: Status & { readonly error?: Thrown | undefined }, { nameOf }: Reader): string {
   const {
     id: run,

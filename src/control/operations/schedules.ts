@@ -11,13 +11,13 @@ import { collect, limit } from './listing.ts';
 type Details = NonNullable<Awaited<ReturnType<Mesh['schedules']['get']>>>;
 type Status = Omit<Details, 'input'>;
 type Definition = Parameters<Mesh['schedules']['set']>[1];
-type Patience = Parameters<Mesh['schedules']['get']>[1];
+type WaitOptions = Parameters<Mesh['schedules']['get']>[1];
 
 const name = argument('<name>', 'the name of the schedule', text);
 const timeoutMs = timeout();
 
-async function read(mesh: Mesh, wanted: string, patience: Patience): Promise<Details> {
-  const found = await mesh.schedules.get(wanted, patience);
+async function read(mesh: Mesh, wanted: string, waitOptions: WaitOptions): Promise<Details> {
+  const found = await mesh.schedules.get(wanted, waitOptions);
   if (found !== undefined) return found;
   throw missing(wanted);
 }
@@ -107,10 +107,10 @@ export const schedules: readonly Operation[] = [
       throw new QuorateError('INVALID_ARGUMENT', '--at needs a time with an offset, such as 2031-05-04T08:00+02:00.');
     },
     async run(mesh, { name: wanted, at, timeoutMs: within, ...fields }, { signal }) {
-      const patience = { timeoutMs: within, signal };
+      const waitOptions = { timeoutMs: within, signal };
       const definition = { ...fields, ...(at !== undefined && { at: Date.parse(at) }) } as object as Definition;
-      const change = await mesh.schedules.set(wanted, definition, patience);
-      return { change, ...withoutInput(await read(mesh, wanted, patience)) };
+      const change = await mesh.schedules.set(wanted, definition, waitOptions);
+      return { change, ...withoutInput(await read(mesh, wanted, waitOptions)) };
     },
     text: ({ change, ...status }) => `${change}: ${describeSchedule(status)}`,
   }),

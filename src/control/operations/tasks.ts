@@ -21,7 +21,7 @@ import {
 } from '../field.ts';
 import { plainValue, preview } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { answerTo } from '../overview/acts.ts';
+import { answerTo } from '../overview/actions.ts';
 import { errorLines } from '../overview/excerpts.ts';
 import { limitsInWords } from '../overview/words.ts';
 import * as replies from '../replies.ts';
@@ -130,15 +130,15 @@ export const tasks: readonly Operation[] = [
       timeoutMs,
     },
     async run({ coordination }, { queue: name, state, limit: most, timeoutMs: within }, { signal }): Promise<Listed> {
-      const patience = { timeoutMs: within, signal };
-      if (name === undefined) return coordination.queues(patience);
+      const waitOptions = { timeoutMs: within, signal };
+      if (name === undefined) return coordination.queues(waitOptions);
       const listed = coordination.tasks(name);
       if (most === undefined) {
-        const found = (await coordination.queues(patience)).find((one) => one.queue === listed.name);
+        const found = (await coordination.queues(waitOptions)).find((one) => one.queue === listed.name);
         const counts = Object.entries(found?.tasks ?? {}).filter(([of]) => of === (state ?? of));
         if (counts.reduce((sum, [, count]) => sum + count, 0) > maxListed) throw tooLong('--state');
       }
-      const all = listed.list({ state, largeValues: false, ...patience });
+      const all = listed.list({ state, largeValues: false, ...waitOptions });
       return collect(all, { limit: most, values: ['input', 'result', 'note'], narrowing: '--state' });
     },
     text: describe,
@@ -243,9 +243,9 @@ export const tasks: readonly Operation[] = [
       throw new QuorateError('INVALID_ARGUMENT', 'Give either the keys of tasks, or --ended or --state.');
     },
     async run(mesh, { queue: name, keys = [], state, timeoutMs: within }, { signal }) {
-      const [tasks, patience] = [mesh.coordination.tasks(name), { timeoutMs: within, signal }];
-      if (keys.length === 0) return { deleted: await tasks.deleteEnded({ state, ...patience }) };
-      const wereDeleted = await Promise.all(keys.map((one) => tasks.delete(one, patience)));
+      const [tasks, waitOptions] = [mesh.coordination.tasks(name), { timeoutMs: within, signal }];
+      if (keys.length === 0) return { deleted: await tasks.deleteEnded({ state, ...waitOptions }) };
+      const wereDeleted = await Promise.all(keys.map((one) => tasks.delete(one, waitOptions)));
       const kept = keys.filter((_, at) => !wereDeleted[at]);
       return kept.length > 0
         ? missing(name, kept, 'has ended and is needed by no open task')

@@ -1,6 +1,6 @@
 /** Streams the overview of the mesh that `quorate top` and the dashboard page show. */
 import { operation } from '../operation.ts';
-import { watchOverview } from '../overview/board.ts';
+import { watchOverview } from '../overview/poller.ts';
 
 export const top = operation({
   name: 'top',

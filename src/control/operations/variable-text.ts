@@ -13,12 +13,12 @@ type Explanation = ReturnType<Observed['explain']>;
 type Write = Awaited<ReturnType<ReturnType<Variables['adopt']>['set']>>;
 
 /** The definition of an announced variable, or of one that is local to this node. */
-export type Terms = Omit<Announced, 'scope' | 'terms'> & {
+export type VariableDefinition = Omit<Announced, 'scope' | 'terms'> & {
   readonly scope: 'node' | 'zone' | 'cluster';
   readonly terms: Readonly<Record<string, Value>>;
 };
 
-export interface VariableRow extends Terms {
+export interface VariableRow extends VariableDefinition {
   /** Undefined if this node cannot compute the value. `obstacle` then gives the reason. */
   readonly value: Value;
   readonly source: Explanation['source'] | undefined;

@@ -17,8 +17,8 @@ import {
   describeExplanation,
   describeVariables,
   describeWrite,
-  type Terms,
   type VariableAnswer,
+  type VariableDefinition,
   type VariableRow,
   type WriteAnswer,
 } from './variable-text.ts';
@@ -165,14 +165,14 @@ export const variables: readonly Operation[] = [
 ];
 
 /** Returns the definition of the variable that applies to this node, if there is one. */
-function announcedHere(mesh: Mesh, name: string): Terms | undefined {
+function announcedHere(mesh: Mesh, name: string): VariableDefinition | undefined {
   return (
     mesh.variables.announced().find((one) => one.name === name && one.zone === undefined) ?? ofThisNodeAlone(mesh, name)
   );
 }
 
 /** Returns the definition of a variable with scope 'node', which is not announced to other nodes. */
-function ofThisNodeAlone(mesh: Mesh, name: string): Terms | undefined {
+function ofThisNodeAlone(mesh: Mesh, name: string): VariableDefinition | undefined {
   const status = mesh.variables.status().find((one) => one.name === name);
   if (status === undefined) return undefined;
   const { kind, scope, sync, rule, definedVersion } = status;
@@ -192,7 +192,7 @@ function ofThisNodeAlone(mesh: Mesh, name: string): Terms | undefined {
 }
 
 /** Returns the row of a variable; without `variable` the row has no value. */
-function rowOf(terms: Terms, variable: Observed | undefined): VariableRow {
+function rowOf(terms: VariableDefinition, variable: Observed | undefined): VariableRow {
   const explanation = variable?.explain();
   return {
     ...terms,
@@ -207,7 +207,12 @@ function rowOf(terms: Terms, variable: Observed | undefined): VariableRow {
 }
 
 /** Observes a variable, waits for its agreed value, and calls `show`. Throws if the validators do not answer. */
-async function look<T>(mesh: Mesh, terms: Terms, signal: AbortSignal, show: (variable: Observed) => T): Promise<T> {
+async function look<T>(
+  mesh: Mesh,
+  terms: VariableDefinition,
+  signal: AbortSignal,
+  show: (variable: Observed) => T,
+): Promise<T> {
   using variable = mesh.variables.observe(terms.name);
   if (terms.here === undefined && (terms.sync === 'strong' || terms.isAgreed)) {
     const map = mesh.coordination.map(agreementsMap);
@@ -222,7 +227,7 @@ async function look<T>(mesh: Mesh, terms: Terms, signal: AbortSignal, show: (var
 }
 
 async function list(mesh: Mesh, signal: AbortSignal): Promise<VariableRow[]> {
-  const announced: readonly Terms[] = mesh.variables.announced();
+  const announced: readonly VariableDefinition[] = mesh.variables.announced();
   const names = new Set(announced.filter(({ zone }) => zone === undefined).map((one) => one.name));
   const alone = mesh.variables
     .status()
@@ -240,7 +245,7 @@ async function list(mesh: Mesh, signal: AbortSignal): Promise<VariableRow[]> {
  * Returns a variable's row, with any error in the row so that the other variables are still listed. The definition may
  * be invalid, the variable may be gone, or the validators may not answer.
  */
-async function shownRow(mesh: Mesh, terms: Terms, signal: AbortSignal): Promise<VariableRow> {
+async function shownRow(mesh: Mesh, terms: VariableDefinition, signal: AbortSignal): Promise<VariableRow> {
   if (terms.here === undefined && terms.obstacle !== undefined) return rowOf(terms, undefined);
   try {
     return await look(mesh, terms, signal, (variable) => rowOf(terms, variable));
@@ -253,8 +258,8 @@ async function shownRow(mesh: Mesh, terms: Terms, signal: AbortSignal): Promise<
 async function get(mesh: Mesh, wanted: string, signal: AbortSignal): Promise<VariableAnswer> {
   const terms = announcedHere(mesh, wanted);
   if (terms === undefined) mesh.variables.observe(wanted); // Throws an error with advice.
-  return look(mesh, terms as Terms, signal, (variable) => ({
-    variable: rowOf(terms as Terms, variable),
+  return look(mesh, terms as VariableDefinition, signal, (variable) => ({
+    variable: rowOf(terms as VariableDefinition, variable),
     explanation: variable.explain(),
   }));
 }

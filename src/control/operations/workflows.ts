@@ -21,8 +21,8 @@ import {
   failureOf,
   id,
   oneStep,
-  type Patience,
   type Status,
+  type WaitOptions,
   withCommands,
 } from './runs.ts';
 
@@ -138,10 +138,10 @@ export const workflows: readonly Operation[] = [
       timeoutMs,
     },
     async run({ workflows: all }, { id: wanted, last, step, ...options }, { signal }) {
-      const [run, patience] = [all.get(wanted), { ...options, signal }];
+      const [run, waitOptions] = [all.get(wanted), { ...options, signal }];
       return step === undefined
-        ? run.steps({ last, largeValues: false, ...patience })
-        : [await oneStep(run, step, patience)];
+        ? run.steps({ last, largeValues: false, ...waitOptions })
+        : [await oneStep(run, step, waitOptions)];
     },
     text: (steps, _, { step }) => (step === undefined ? describeSteps(steps) : steps.map(describeStep).join('')),
   }),
@@ -284,13 +284,13 @@ export const workflows: readonly Operation[] = [
     },
     async run({ workflows: all }, { id: wanted, name, reject = false, by, note, ...options }, { signal }) {
       const run = all.get(wanted);
-      const patience: Patience = { ...options, signal };
+      const waitOptions: WaitOptions = { ...options, signal };
       try {
-        await run.approve(name, { approved: !reject, by, ...(note && { note }) }, patience);
+        await run.approve(name, { approved: !reject, by, ...(note && { note }) }, waitOptions);
       } catch (error) {
-        throw isQuorateError(error, 'NOT_FOUND') ? await withCommands(error, run, reject, patience) : error;
+        throw isQuorateError(error, 'NOT_FOUND') ? await withCommands(error, run, reject, waitOptions) : error;
       }
-      return run.status(patience);
+      return run.status(waitOptions);
     },
     text: describeRun,
   }),
@@ -303,13 +303,13 @@ const deletedAtOnce = 200;
 async function deleteEnded(
   all: Mesh['workflows'],
   workflow: string | undefined,
-  patience: Patience,
+  waitOptions: WaitOptions,
 ): Promise<{ readonly deleted: number; readonly kept: number }> {
   const kept = new Set<string>();
   let deleted = 0;
   const deleteOne = async ({ id: run }: Status): Promise<void> => {
     try {
-      await all.get(run).delete(patience);
+      await all.get(run).delete(waitOptions);
       deleted += 1;
     } catch (error) {
       if (isQuorateError(error, 'NOT_PERMITTED')) kept.add(run);
@@ -319,7 +319,7 @@ async function deleteEnded(
   };
   for (;;) {
     const limit = kept.size + deletedAtOnce;
-    const runs = await all.list({ workflow, open: false, limit, ...patience });
+    const runs = await all.list({ workflow, open: false, limit, ...waitOptions });
     await Promise.all(runs.filter((run) => !kept.has(run.id)).map(deleteOne));
     if (runs.length < limit) return { deleted, kept: kept.size };
   }

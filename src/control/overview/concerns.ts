@@ -3,7 +3,7 @@
 import { endOfId } from '../../base/identity/node-id.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { few } from '../text.ts';
-import { act } from './acts.ts';
+import { act } from './actions.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
 import { maxEach, maxNamed, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 

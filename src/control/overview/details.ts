@@ -1,5 +1,5 @@
 /** The replies of the operations that the dashboard's details of a run or a task use. Each has a bounded size. */
-import type { Act } from './overview.ts';
+import type { Action } from './overview.ts';
 
 /** The beginning of a value or an error, as text. */
 export interface Excerpt {
@@ -24,7 +24,7 @@ export interface RunPage {
   /** Why the run is stuck or waits for a node, or why it has failed. */
   readonly trouble: readonly string[];
   readonly waits: readonly RunWait[];
-  readonly acts: readonly Act[];
+  readonly acts: readonly Action[];
   /** One page of steps, in order. */
   readonly steps: readonly StepRow[];
   /** The number of the run's latest step. Beside an earlier page, it may leave out steps that are running. */
@@ -39,7 +39,7 @@ export interface RunWait {
   readonly since: number;
   readonly question: Excerpt | undefined;
   /** The answers to an approval. */
-  readonly acts: readonly Act[];
+  readonly acts: readonly Action[];
 }
 
 export interface StepRow {
@@ -58,5 +58,5 @@ export interface StepRow {
 /** What a step or a run shows when it is unfolded. */
 export interface Unfolded {
   readonly excerpts: readonly Excerpt[];
-  readonly acts: readonly Act[];
+  readonly acts: readonly Action[];
 }

@@ -1,6 +1,6 @@
 /** Records the most recent mesh events that this node has seen, for the overview. It does no polling. */
 import type { Mesh } from '../../node/mesh.ts';
-import type { Happening } from './overview.ts';
+import type { OverviewEvent } from './overview.ts';
 
 /** An estimate of more events than anyone will read. */
 const maxKept = 200;
@@ -10,7 +10,7 @@ const againMs = 600_000;
 
 const cut = (text: string): string => (text.length > maxText ? `${text.slice(0, maxText)}…` : text);
 
-type Level = Happening['level'];
+type Level = OverviewEvent['level'];
 
 const levelOf: Readonly<Record<string, Level>> = {
   alive: 'good',
@@ -25,7 +25,7 @@ const levelOf: Readonly<Record<string, Level>> = {
 };
 
 export class EventLog implements Disposable {
-  readonly #events: Happening[] = [];
+  readonly #events: OverviewEvent[] = [];
   readonly #offs: readonly (() => void)[];
   #nr = 0;
 
@@ -73,7 +73,7 @@ export class EventLog implements Disposable {
     ];
   }
 
-  get latest(): readonly Happening[] {
+  get latest(): readonly OverviewEvent[] {
     return this.#events;
   }
 

@@ -29,7 +29,7 @@ export interface Overview {
   readonly limits: readonly LimitRow[];
   readonly monitors: readonly MonitorRow[];
   /** Recent events, oldest first. */
-  readonly events: readonly Happening[];
+  readonly events: readonly OverviewEvent[];
 }
 
 export interface AskedNode {
@@ -44,7 +44,7 @@ export interface AskedNode {
 }
 
 /** An action that the user can take: an operation with its input, and the equivalent command. */
-export interface Act {
+export interface Action {
   readonly label: string;
   readonly operation: string;
   readonly input: Readonly<Record<string, Value>>;
@@ -66,7 +66,7 @@ export interface Concern {
   readonly advice?: string | undefined;
   /** Milliseconds since 1970, like all timestamps in this file. */
   readonly since?: number | undefined;
-  readonly acts?: readonly Act[];
+  readonly acts?: readonly Action[];
   /** The item whose details say more. */
   readonly about?: { readonly sort: 'run' | 'queue' | 'schedule'; readonly id: string } | undefined;
 }
@@ -85,7 +85,7 @@ export interface Hold {
   readonly until?: number | undefined;
   readonly since?: number | undefined;
   /** An action that takes the resource from its holder, if there is one. */
-  readonly act?: Act | undefined;
+  readonly act?: Action | undefined;
 }
 
 export interface MemberRow {
@@ -173,7 +173,7 @@ export interface QueueRow {
   readonly shown: readonly TaskRow[];
   readonly isPaused?: boolean;
   readonly perGroup?: GroupLimits | undefined;
-  readonly acts?: readonly Act[];
+  readonly acts?: readonly Action[];
 }
 
 export interface GroupLimits {
@@ -206,7 +206,7 @@ export interface RunRow {
   /** Why it is stuck or waiting, and what to do. */
   readonly reason?: string | undefined;
   readonly waitsFor: readonly {
-    readonly id?: string | undefined;
+    readonly id: string;
     readonly kind: string;
     readonly name: string;
     readonly since: number;
@@ -226,7 +226,7 @@ export interface ScheduleRow {
   readonly last: TickRow | undefined;
   /** Why it is stalled. */
   readonly problem: { readonly since: number; readonly message: string } | undefined;
-  readonly acts: readonly Act[];
+  readonly acts: readonly Action[];
 }
 
 export interface TickRow {
@@ -280,7 +280,7 @@ export interface MonitorRow {
   readonly level: string;
 }
 
-export interface Happening {
+export interface OverviewEvent {
   /** A sequence number. */
   readonly nr: number;
   readonly at: number;

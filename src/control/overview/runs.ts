@@ -11,9 +11,9 @@ const maxRuns = 100;
 const maxQuestion = 1_000;
 
 /** Reads the newest runs. Those must not hide an older one that is open, nor open ones one that cannot go on. */
-export async function readRuns({ workflows }: Mesh, patience: Options): Promise<RunRow[]> {
+export async function readRuns({ workflows }: Mesh, waitOptions: Options): Promise<RunRow[]> {
   const list = (options: Options): Promise<readonly Run[]> =>
-    workflows.list({ limit: maxRuns, ...patience, ...options });
+    workflows.list({ limit: maxRuns, ...waitOptions, ...options });
   const newest = await list({});
   const open = newest.length < maxRuns ? [] : await list({ open: true });
   const halted = open.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);

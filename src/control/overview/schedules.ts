@@ -2,8 +2,8 @@
 import { isQuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { act } from './acts.ts';
-import { short } from './known.ts';
+import { act } from './actions.ts';
+import { short } from './local-state.ts';
 import type { ScheduleRow } from './overview.ts';
 
 type Options = NonNullable<Parameters<Mesh['schedules']['list']>[0]>;
@@ -12,10 +12,10 @@ type Status = ReturnType<Mesh['schedules']['list']> extends AsyncIterable<infer 
 const maxSchedules = 100;
 
 /** Reads the first schedules by name, and the stalled ones behind them. */
-export async function readSchedules(mesh: Mesh, patience: Options): Promise<ScheduleRow[]> {
+export async function readSchedules(mesh: Mesh, waitOptions: Options): Promise<ScheduleRow[]> {
   const read = async (options: Options): Promise<ScheduleRow[]> => {
     const rows: ScheduleRow[] = [];
-    for await (const status of mesh.schedules.list({ ...patience, ...options })) {
+    for await (const status of mesh.schedules.list({ ...waitOptions, ...options })) {
       if (rows.push(scheduleRow(status)) === maxSchedules) break;
     }
     return rows;

@@ -1,4 +1,4 @@
-/** Phrases about queues and schedules that the command line and the dashboard share. Pure. */
+/** Phrases and colours that the command line and the dashboard share. Pure. */
 import { duration } from '../../base/reporting/duration.ts';
 import type { GroupLimits, ScheduleRow } from './overview.ts';
 
@@ -27,8 +27,22 @@ export function ticksInWords({ state, next, last }: ScheduleRow, now: number): s
   return last === undefined ? coming : `${coming}; ${roughly(now - last.at)} ago: ${last.state}`;
 }
 
-export function moodOfSchedule({ state, last }: ScheduleRow): 'good' | 'doubtful' | 'bad' | 'quiet' {
+export function toneOfSchedule({ state, last }: ScheduleRow): Tone {
   if (state === 'stalled' || last?.state === 'failed') return 'bad';
   if (state !== 'active') return 'quiet';
   return last?.state === 'missed' || last?.state === 'skipped' ? 'doubtful' : 'good';
 }
+
+/** How a state is coloured. */
+export type Tone = 'good' | 'doubtful' | 'bad' | 'quiet';
+
+const tones: Readonly<Record<string, Tone>> = {
+  ...Object.fromEntries(
+    ['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good', 'held'].map((word) => [word, 'good']),
+  ),
+  ...Object.fromEntries(
+    ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'bad', 'broken'].map((word) => [word, 'bad']),
+  ),
+  ...Object.fromEntries(['left', 'removed', 'cancelled', 'ended', 'plain', 'ready'].map((word) => [word, 'quiet'])),
+};
+export const toneOf = (state: string): Tone => tones[state] ?? 'doubtful';

@@ -1,6 +1,6 @@
 /** The concerns about runs, queues and schedules. Pure. */
 import { few, plural } from '../text.ts';
-import { act, answerTo, approvalsOf, cancellingOf } from './acts.ts';
+import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
 
 export const maxNamed = 4;

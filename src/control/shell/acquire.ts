@@ -4,7 +4,7 @@ import type { Value } from '../../base/value.ts';
 import type { ControlClient } from '../client.ts';
 
 /** An operation that replies once when it has acquired the resource, and ends when the resource is released. */
-export interface Wanted {
+export interface AcquireRequest {
   readonly operation: string;
   readonly input: Readonly<Record<string, Value>>;
 }
@@ -18,7 +18,7 @@ export interface Acquired<Answer> {
 /** Acquires the resource. Returns undefined if the node had nothing to hand out, or if the wait was interrupted. */
 export async function acquire<Answer>(
   client: ControlClient,
-  { operation, input }: Wanted,
+  { operation, input }: AcquireRequest,
   interrupted?: AbortSignal,
 ): Promise<Acquired<Answer> | undefined> {
   const waiting = new AbortController();

@@ -75,7 +75,7 @@ class A2aServer {
 
   async #route(request: Request, over: AbortController): Promise<Response> {
     const { url, token, maxRequests, maxBodyBytes } = this.#settings;
-    const { prefix, id, path } = placeOf(request, url);
+    const { prefix, id, path } = cursorOf(request, url);
     const isForCard = path === AGENT_CARD_PATH && ['GET', 'HEAD'].includes(request.method);
     if (id === '.well-known') return refusal(404, "End the agent's URL with a slash: /agents/{id}/");
     if (!isForCard && token !== false && !hasToken(request.headers.get('authorization'), token))
@@ -125,7 +125,7 @@ class A2aServer {
 }
 
 /** Splits the path of a request. A proxy may or may not have removed the path of `url`. */
-function placeOf(request: Request, url: string | undefined): { prefix: string; id: string; path: string } {
+function cursorOf(request: Request, url: string | undefined): { prefix: string; id: string; path: string } {
   const { pathname } = new URL(request.url);
   const known = url === undefined ? '' : new URL(url).pathname.replace(/\/$/, '');
   const below = pathname.startsWith(`${known}/agents/`) ? pathname.slice(known.length) : pathname;

@@ -5,9 +5,9 @@ import { LRUCache } from 'lru-cache';
 import type { StreamStatus } from '../../index.ts';
 import { type HasStreams, logPrefix, TaskLog } from './task-log.ts';
 
-type Place = Pick<StreamStatus, 'changedAt' | 'name'>;
+type PageCursor = Pick<StreamStatus, 'changedAt' | 'name'>;
 
-const newestFirst = (a: Place, b: Place): number =>
+const newestFirst = (a: PageCursor, b: PageCursor): number =>
   b.changedAt - a.changedAt || Number(a.name < b.name) - Number(a.name > b.name);
 
 /** A page ends early at this many bytes of logs. */
@@ -26,7 +26,7 @@ export class Listing {
     const { pageSize = 50, pageToken, historyLength, includeArtifacts } = request;
     if (!Number.isInteger(pageSize) || pageSize < 1 || pageSize > 100)
       throw new RequestMalformedError('pageSize must be a whole number from 1 to 100.');
-    const last = pageToken ? placeOf(pageToken) : undefined;
+    const last = pageToken ? cursorOf(pageToken) : undefined;
     const all = await this.#matching(agent, request);
     const rest = all.filter((log) => last === undefined || newestFirst(last, log) < 0).sort(newestFirst);
     let bytes = 0;
@@ -70,7 +70,7 @@ export class Listing {
   }
 }
 
-function placeOf(token: string): Place {
+function cursorOf(token: string): PageCursor {
   const [, time, name] = /^([\d.]+) (a2a\/.+)$/.exec(Buffer.from(token, 'base64url').toString()) ?? [];
   if (name === undefined) throw new RequestMalformedError('pageToken must be the nextPageToken of an earlier page.');
   return { changedAt: Number(time), name };

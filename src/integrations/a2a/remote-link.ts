@@ -6,13 +6,13 @@ import { A2AError } from '@a2a-js/sdk/errors';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { cutText } from '../../base/thrown-fields.ts';
 
-type Fresh<T> = T | (() => T | Promise<T>);
+type ValueOrGetter<T> = T | (() => T | Promise<T>);
 
 export interface LinkOptions {
   /** Sent as `Authorization: Bearer …`. A function is asked before each request. Default: none. */
-  readonly token?: Fresh<string> | undefined;
+  readonly token?: ValueOrGetter<string> | undefined;
   /** Further headers, such as an API key. A function is asked before each request. Default: none. */
-  readonly headers?: Fresh<Readonly<Record<string, string>>> | undefined;
+  readonly headers?: ValueOrGetter<Readonly<Record<string, string>>> | undefined;
   /** Other origins that the card or a redirect may name. They get the credentials too. Default: none. */
   readonly origins?: readonly string[] | undefined;
   /** The limit for one response, and for the result of one task. Default: 32 MiB. */
@@ -114,7 +114,7 @@ export class Link {
   }
 
   async #withCredentials(given: RequestInit['headers']): Promise<Headers> {
-    const fresh = async <T>(value: Fresh<T>): Promise<T> => (value instanceof Function ? value() : value);
+    const fresh = async <T>(value: ValueOrGetter<T>): Promise<T> => (value instanceof Function ? value() : value);
     const [token, more] = await Promise.all([fresh(this.#options.token), fresh(this.#options.headers)]).catch(
       (thrown) => {
         throw this.error('NOT_DELIVERED', `was not asked, for lack of credentials: ${messageOf(thrown)}`, {

@@ -110,12 +110,12 @@ export class RemoteTask {
       await sleep(waitMs, undefined, { signal }).catch(ignoring('ABORT_ERR'));
       this.#signal.throwIfAborted();
       yield* this.#read(snapshot());
-      if (this.#trouble !== undefined) this.#checkPatience(this.#trouble);
+      if (this.#trouble !== undefined) this.#checkTimeout(this.#trouble);
       else if (isLive && canStream && !this.#isSettled) yield* this.#read(client.resubscribeTask(request, { signal }));
     }
   }
 
-  #checkPatience({ error, since }: { readonly error: QuorateError; readonly since: number }): void {
+  #checkTimeout({ error, since }: { readonly error: QuorateError; readonly since: number }): void {
     if (error.code === 'PAYLOAD_TOO_LARGE') throw error;
     if (error.data.a2a !== 'TASK_NOT_FOUND' && performance.now() - since < this.#remote.reconnectMs) return;
     const why = error.message.slice(this.#remote.link.name.length);

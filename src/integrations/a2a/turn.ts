@@ -18,7 +18,7 @@ export interface Turn {
 
 const maxOutputLength = 64 * 2 ** 20;
 /** How long an agent may be absent or overloaded. One whose node has died needs some seconds to start elsewhere. */
-const patienceMs = 30_000;
+const retryForMs = 30_000;
 
 const ending = (state: 'FAILED' | 'REJECTED', text: string): Output => ({ type: 'status', state, parts: [{ text }] });
 
@@ -50,7 +50,7 @@ export async function runTurn(
 /** Leaves the turn open if the agent was lost. */
 async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal: AbortSignal): Promise<void> {
   const { agent, event } = turn;
-  const deadline = performance.now() + patienceMs;
+  const deadline = performance.now() + retryForMs;
   for (let pauseMs = 50; !signal.aborted; pauseMs = Math.min(2 * pauseMs, 1_000)) {
     try {
       const record = mesh.registry.resolve(targetOf(agent));

@@ -2,7 +2,7 @@
 import { asSchema, type ToolApprovalConfiguration, type ToolApprovalStatus, type ToolSet } from 'ai';
 import { isQuorateError } from '../../index.ts';
 import type { Steps } from './steps.ts';
-import { pack } from './stored.ts';
+import { pack } from './steps.ts';
 import type { Turns } from './tool-steps.ts';
 
 export type Policy = ToolApprovalConfiguration<ToolSet, unknown>;

@@ -15,7 +15,7 @@ import {
   type StreamStatus,
 } from '../../index.ts';
 import type { ChatStreams, ChatStreamsOptions } from './chats.ts';
-import { RetoldAnswer } from './retold-answer.ts';
+import { ReplayedAnswer } from './replayed-answer.ts';
 
 const prefix = 'chats/';
 /** Proxies close a connection that is silent for longer, as during a slow tool or a takeover. */
@@ -177,17 +177,17 @@ async function* entriesOf(
 
 /** Ends with an `error` chunk unless the answer is whole. */
 async function* chunksOf(entries: AsyncIterable<StreamEntry<string>>): AsyncGenerator<UIMessageChunk, void> {
-  const retold = new RetoldAnswer();
+  const replayed = new ReplayedAnswer();
   try {
     for await (const entry of entries) {
-      if (entry.type === 'restart') retold.restart();
+      if (entry.type === 'restart') replayed.restart();
       if (entry.type !== 'item') continue;
       const chunk: UIMessageChunk = JSON.parse(entry.value);
-      const due = retold.take(chunk) ?? [rewritten];
+      const due = replayed.take(chunk) ?? [rewritten];
       yield* due;
       if (due.at(-1)?.type === 'error') return;
     }
-    if (!retold.isLevel) yield rewritten;
+    if (!replayed.isLevel) yield rewritten;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     yield incomplete;

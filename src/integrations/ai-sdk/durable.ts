@@ -14,9 +14,9 @@ import {
 import * as v from 'valibot';
 import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { type Flow, QuorateError } from '../../index.ts';
+import { boundCopy } from '../wrappers.ts';
 import { approvals, type Policy } from './approvals.ts';
-import { withMembers } from './members.ts';
-import { Offer } from './mesh-tools.ts';
+import { MeshToolSet } from './mesh-tools.ts';
 import { modelSteps, replayedAbort } from './model-steps.ts';
 import type { Model } from './recording.ts';
 import { Steps } from './steps.ts';
@@ -106,7 +106,7 @@ const resolved = (model: LanguageModel): Model => customProvider({ languageModel
 function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Settings {
   const { maxRetries, streamRetries, prepareStep, toolApproval: policy } = settings;
   const middleware = modelSteps(steps, { maxRetries }, streamRetries !== undefined);
-  const wrapped = (model: Model): Model => withMembers(model, wrapLanguageModel({ model, middleware }));
+  const wrapped = (model: Model): Model => boundCopy(model, wrapLanguageModel({ model, middleware }));
   const model = resolved(settings.model);
   const [turns, executes] = [new Turns(), new WeakSet<object>()];
   const asSteps = (name: string, tool: Tool): Tool => {
@@ -151,7 +151,7 @@ async function pinMeshTools(
   tools: Record<string, Tool>,
   asSteps: (name: string, tool: Tool) => Tool,
 ): Promise<void> {
-  for (const { described, toolOf } of Offer.in(given)) {
+  for (const { described, toolOf } of MeshToolSet.in(given)) {
     const now = Object.entries(given).flatMap(([key, tool]) => {
       const agent = described.get(tool);
       return agent === undefined ? [] : [{ key, agent }];

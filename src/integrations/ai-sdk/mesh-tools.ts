@@ -5,18 +5,18 @@ import { agentTools, type CallableTool, callable, type MeshToolsOptions } from '
 import { stepOf } from './tool-steps.ts';
 
 /** What one call of `meshTools` has found. It goes with the tools under a symbol, which `{ ...tools }` copies. */
-export class Offer {
+export class MeshToolSet {
   readonly described = new Map<Tool, AgentTool>();
   /** Returns the tool of an agent, whether or not it is registered now. */
   readonly toolOf: (described: AgentTool) => Tool;
 
-  constructor(toolOf: Offer['toolOf']) {
+  constructor(toolOf: MeshToolSet['toolOf']) {
     this.toolOf = toolOf;
   }
 
-  static in(tools: object): Offer[] {
+  static in(tools: object): MeshToolSet[] {
     const found = Object.getOwnPropertySymbols(tools).map((key): unknown => Reflect.get(tools, key));
-    return found.filter((one) => one instanceof Offer);
+    return found.filter((one) => one instanceof MeshToolSet);
   }
 }
 
@@ -32,7 +32,7 @@ export function meshTools(
   criteria?: Criteria,
   options?: MeshToolsOptions,
 ): Record<string, Tool<unknown, string>> {
-  const offer = new Offer((described) => asTool(callable(mesh, described, options)));
+  const offer = new MeshToolSet((described) => asTool(callable(mesh, described, options)));
   const named = agentTools(mesh, criteria, options).map((found) => {
     const { call: _call, ...described } = found;
     const made = asTool(found);

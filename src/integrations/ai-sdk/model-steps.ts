@@ -9,10 +9,10 @@ import { isError } from '../../base/thrown-fields.ts';
 import type { Flow, StepContext } from '../../index.ts';
 import { checkedRetries, isRetryable, withRetries } from './model-retries.ts';
 import {
+  earlyBreakIn,
   generate,
   type Head,
   hasBrokenOff,
-  isPreamble,
   type Listener,
   type Model,
   type Params,
@@ -104,9 +104,7 @@ async function stream(steps: Steps, maxRetries: number, model: Model, params: Pa
     if (listener.isStale || (status === 'rejected' && listener.sent > 0)) await takeBack();
     const { head, parts, broken } = await recording;
     open(head, 'journal');
-    // Earlier releases stored a stream that broke off as a result. Their runs must replay as they went.
-    const first = parts.find((part) => !isPreamble(part));
-    const early = first === undefined ? broken : first.type === 'error' ? first : undefined;
+    const early = earlyBreakIn(parts, broken);
     if (early !== undefined && maxRetries > 0 && isRetryable(early.error)) throw early.error;
     for (const part of parts.slice(listener.sent)) live.push(part);
     breaking = broken;

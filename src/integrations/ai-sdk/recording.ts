@@ -6,7 +6,7 @@ import { isQuorateError } from '../../index.ts';
 import { isRetryable } from './model-retries.ts';
 import { statusOf } from './provider-errors.ts';
 import type { Live } from './steps.ts';
-import { storable } from './stored.ts';
+import { storable } from './steps.ts';
 
 export type Model = ReturnType<typeof wrapLanguageModel>;
 export type Params = Parameters<Model['doGenerate']>[0];
@@ -32,6 +32,12 @@ export interface Recording {
   readonly parts: Part[];
   /** Only in journals of earlier releases: what reading the stream has thrown after these parts. */
   readonly broken?: { readonly error: unknown };
+}
+
+/** Earlier releases stored a stream that broke off before any content as a result. Their runs must replay as they went. */
+export function earlyBreakIn(parts: readonly Part[], broken: Recording['broken']): Recording['broken'] {
+  const first = parts.find((part) => !isPreamble(part));
+  return first === undefined ? broken : first.type === 'error' ? first : undefined;
 }
 
 export interface Listener {

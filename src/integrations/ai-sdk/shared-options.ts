@@ -47,14 +47,14 @@ const schema = v.strictObject({
   ),
 });
 
-export interface SharedTerms extends SharedOptions {
+export interface SharedConfig extends SharedOptions {
   readonly name: string;
   readonly timeoutMs: number;
   readonly maxPauseMs: number;
 }
 
 /** Throws `INVALID_ARGUMENT`, which names every invalid field. */
-export function sharedTerms(name: string, options: SharedOptions): SharedTerms {
+export function sharedConfig(name: string, options: SharedOptions): SharedConfig {
   return checkOptions('shared model', schema, { ...options, name }, ({ per, timeZone }) =>
     options.tokens === undefined && (per ?? timeZone) !== undefined
       ? { tokens: 'must be given with per or timeZone, which describe its periods' }

@@ -11,7 +11,7 @@ import {
   type Reservation,
 } from '../../index.ts';
 import { isProviderFault, pauseMsOf, statusOf } from './provider-errors.ts';
-import { type SharedOptions, type SharedTerms, sharedTerms } from './shared-options.ts';
+import { type SharedConfig, type SharedOptions, sharedConfig } from './shared-options.ts';
 import { type CallParams, guessPart, guessTokens, type ModelPart, type Usage, usedTokens } from './token-count.ts';
 
 /** The rate without `perMinute`. The limit exists even then, because it carries the pauses. */
@@ -21,7 +21,7 @@ const usualOutputTokens = 1_000;
 const outputShare = 0.05;
 
 interface Guards {
-  readonly terms: SharedTerms;
+  readonly config: SharedConfig;
   readonly calls: RateLimiter;
   readonly tokens: RateLimiter | undefined;
   readonly breaker: CircuitBreaker | undefined;
@@ -37,7 +37,7 @@ interface Guards {
  * const model = wrapLanguageModel({ model: provider, middleware: shared(mesh, 'openai', { perMinute: 500 }) });
  */
 export function shared(mesh: Mesh, name: string, options: SharedOptions = {}): LanguageModelMiddleware {
-  const guards = guardsOf(mesh, sharedTerms(name, options));
+  const guards = guardsOf(mesh, sharedConfig(name, options));
   return {
     specificationVersion: 'v4',
     async wrapGenerate({ doGenerate, params }) {
@@ -55,15 +55,15 @@ export function shared(mesh: Mesh, name: string, options: SharedOptions = {}): L
   };
 }
 
-function guardsOf({ infrastructure }: Mesh, terms: SharedTerms): Guards {
-  const { name, perMinute, tokensPerMinute, tokens: total, per, timeZone } = terms;
+function guardsOf({ infrastructure }: Mesh, config: SharedConfig): Guards {
+  const { name, perMinute, tokensPerMinute, tokens: total, per, timeZone } = config;
   const rate = perMinute === undefined ? unlimitedPerSecond : perMinute / 60;
   const tokenRate = tokensPerMinute !== undefined && {
     requestsPerSecond: tokensPerMinute / 60,
     burst: tokensPerMinute,
   };
   return {
-    terms,
+    config,
     calls: infrastructure.rateLimiter({ id: `${name}/calls`, requestsPerSecond: rate, burst: Math.max(1, rate) }),
     tokens:
       (total ?? tokensPerMinute) === undefined
@@ -71,21 +71,21 @@ function guardsOf({ infrastructure }: Mesh, terms: SharedTerms): Guards {
         : infrastructure.rateLimiter({ id: `${name}/tokens`, total, per, timeZone, ...tokenRate }),
     // Model calls are slow and few, so five failures seldom fit into the usual window.
     breaker:
-      terms.breaker === false
+      config.breaker === false
         ? undefined
-        : infrastructure.circuitBreaker({ windowMs: 60_000, ...terms.breaker, agent: `${name}/model` }),
+        : infrastructure.circuitBreaker({ windowMs: 60_000, ...config.breaker, agent: `${name}/model` }),
   };
 }
 
 /** The breaker comes first, so that its refusal costs nothing. The calls come last, so that no wait outlasts a pause. */
 async function admit(guards: Guards, params: CallParams): Promise<ModelCall> {
-  const { terms, calls, tokens } = guards;
-  const waiting = { timeoutMs: terms.timeoutMs, signal: params.abortSignal };
+  const { config, calls, tokens } = guards;
+  const waiting = { timeoutMs: config.timeoutMs, signal: params.abortSignal };
   const input = tokens === undefined ? 0 : guessTokens([params.prompt, params.tools, params.responseFormat]);
   const passage = pass(guards);
   let reserved: Reservation | undefined;
   try {
-    reserved = await tokens?.reserve({ tokens: estimateOf(terms, params, input), ...waiting });
+    reserved = await tokens?.reserve({ tokens: estimateOf(config, params, input), ...waiting });
     await calls.acquire(waiting);
   } catch (error) {
     reserved?.settle(0);
@@ -95,22 +95,22 @@ async function admit(guards: Guards, params: CallParams): Promise<ModelCall> {
   return new ModelCall({ guards, passage, reserved, input, signal: params.abortSignal });
 }
 
-function pass({ breaker, terms }: Guards): BreakerCall | undefined {
+function pass({ breaker, config }: Guards): BreakerCall | undefined {
   try {
     return breaker?.begin();
   } catch (error) {
     if (!isQuorateError(error, 'REJECTED')) throw error;
     const { because, retryAfterMs } = error.data;
-    const text = `The model '${terms.name}' was not called, because its circuit breaker is open: ${because}. Try again in ${duration(Number(retryAfterMs))}.`;
+    const text = `The model '${config.name}' was not called, because its circuit breaker is open: ${because}. Try again in ${duration(Number(retryAfterMs))}.`;
     throw new QuorateError('REJECTED', text, error.data);
   }
 }
 
-function estimateOf(terms: SharedTerms, params: CallParams, input: number): number {
-  const { tokens = Infinity, tokensPerMinute = Infinity } = terms;
+function estimateOf(config: SharedConfig, params: CallParams, input: number): number {
+  const { tokens = Infinity, tokensPerMinute = Infinity } = config;
   const output = Math.min(params.maxOutputTokens ?? usualOutputTokens, outputShare * Math.min(tokens, tokensPerMinute));
   // Whether a call fits into one minute is for the provider to say: it has the true count.
-  return Math.min(tokensPerMinute, Math.max(1, Math.ceil(terms.estimate?.(params) ?? input + output)));
+  return Math.min(tokensPerMinute, Math.max(1, Math.ceil(config.estimate?.(params) ?? input + output)));
 }
 
 interface CallParts {
@@ -150,7 +150,7 @@ class ModelCall {
     const { guards, passage } = this.#parts;
     passage?.end(isProviderFault(error, hasAnswered) ? 'failure' : 'ignore');
     try {
-      guards.calls.pause(Math.min(pauseMsOf(error, Date.now()), guards.terms.maxPauseMs));
+      guards.calls.pause(Math.min(pauseMsOf(error, Date.now()), guards.config.maxPauseMs));
     } catch (refusal) {
       // The caller needs the provider's error, even if the mesh has stopped meanwhile.
       if (!isQuorateError(refusal, 'STOPPED')) throw refusal;

@@ -1,9 +1,28 @@
-/** The calls that one tool loop makes in a workflow. */
+/** The calls that one tool loop makes in a workflow, and how the SDK's values and errors go into the journal. */
+import { AISDKError, APICallError, StreamProviderError } from 'ai';
 import type { Flow } from '../../index.ts';
 import { FlowSteps } from '../flow-steps.ts';
-import { stored } from './stored.ts';
+import { packing } from '../packing.ts';
 
 export { Live, signalOf } from '../flow-steps.ts';
+
+// The error of a provider quotes the request, which is the whole conversation.
+const stored = packing({ omittedFields: ['requestBodyValues', 'lastError'], restore: asSdkError });
+export const { pack, unpack, storable } = stored;
+
+/** Gives a stored error of the SDK its class back, as far as `isInstance` is used to decide something. */
+function asSdkError(error: Error): Error {
+  const { name, message, cause } = error;
+  if (!name.startsWith('AI_')) return error;
+  const fields = { ...error, name, message, cause };
+  if (name === 'AI_APICallError') {
+    return Object.assign(new APICallError({ url: '', requestBodyValues: undefined, ...fields }), error);
+  }
+  return Object.assign(
+    name === 'AI_StreamProviderError' ? new StreamProviderError(fields) : new AISDKError(fields),
+    error,
+  );
+}
 
 export class Steps extends FlowSteps {
   /** The signal of the latest model call. The SDK does not pass it to the question whether a tool may run. */

@@ -2,9 +2,8 @@
 import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
 import { fieldOf, isError } from '../../base/thrown-fields.ts';
 import type { StepContext, StepOptions } from '../../index.ts';
-import { withMembers } from './members.ts';
-import { Live, type Steps, signalOf } from './steps.ts';
-import { storable } from './stored.ts';
+import { boundCopy } from '../wrappers.ts';
+import { Live, type Steps, signalOf, storable } from './steps.ts';
 
 /** The options of the steps of one tool. */
 export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input' | 'signal'>;
@@ -104,7 +103,7 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
   async function call(input: unknown, given: CallOptions, live?: Live<unknown>): Promise<unknown> {
     const undoCall = (done: Outcome, step: StepContext): unknown =>
       'output' in done && undo?.(done.output as never, step);
-    const terms = {
+    const config = {
       ...options,
       input,
 
@@ -114,7 +113,7 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
       using abort = markedSignal(steps, given.abortSignal);
       try {
         return await steps.run(`tool ${name}`, (step) => attempt(input, given, step, live), {
-          ...terms,
+          ...config,
           signal: abort.signal,
         });
       } catch (error) {
@@ -137,7 +136,7 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
 
   // The SDK must know whether a tool has preliminary outputs before its step runs, if that runs at all.
   const isGenerator = Object.prototype.toString.call(tool.execute) === '[object AsyncGeneratorFunction]';
-  return withMembers(tool, {
+  return boundCopy(tool, {
     execute: isGenerator ? callLive : (input: unknown, given: CallOptions) => call(input, given),
   });
 }

@@ -9,7 +9,7 @@ import type { Fields, Input, Operation } from '../../control/operation.ts';
 import type { Mesh } from '../../index.ts';
 import { hasToken, readText } from '../web/requests.ts';
 import { IdempotencyKeys } from './idempotency.ts';
-import { Limits, type Place } from './limits.ts';
+import { Limits, type Permit } from './limits.ts';
 import { type HttpOptions, type Settings, settingsOf } from './options.ts';
 import { type Problem, problemOf, problemResponse, refusal } from './problems.ts';
 import { type Replies, singleResponse, streamedResponse } from './replies.ts';
@@ -77,7 +77,7 @@ class Api {
     const url = new URL(request.url);
     const { prefix, path } = splitPath(url.pathname, this.#settings.prefix);
     if (/[^/]\/$/.test(path)) return withoutSlash(url);
-    const place = this.#limits.enter();
+    const permit = this.#limits.enter();
     let operation: Operation | undefined;
     const describe = (error: unknown): Problem =>
       problemOf(error, (text) => withFields(text, operation ?? { input: {} }));
@@ -85,24 +85,24 @@ class Api {
       if (path === 'openapi.json') {
         checkMethod(request.method, ['GET']);
         const { openApiDocument } = await import('./openapi.ts');
-        place.leave();
+        permit.leave();
         return Response.json(openApiDocument(prefix, admin));
       }
       operation = operationAt(path, request.method, admin);
-      const input = await this.#inputOf(request, url, operation, place);
-      return await this.#respond(request, { operation, input, place, describe });
+      const input = await this.#inputOf(request, url, operation, permit);
+      return await this.#respond(request, { operation, input, permit, describe });
     } catch (error) {
-      place.leave();
+      permit.leave();
       return problemResponse(describe(error));
     }
   }
 
-  async #inputOf(request: Request, url: URL, operation: Operation, place: Place): Promise<Input<Fields>> {
+  async #inputOf(request: Request, url: URL, operation: Operation, permit: Permit): Promise<Input<Fields>> {
     const { maxBodyBytes, maxWaitMs } = this.#settings;
     if (request.method === 'POST' && url.search !== '') {
       throw refusal(400, 'INVALID_ARGUMENT', 'A POST takes its fields as a JSON body, and no query.');
     }
-    const { share, take: onBytes } = place;
+    const { share, take: onBytes } = permit;
     const input =
       request.method === 'GET'
         ? inputOfQuery(operation, url.searchParams)
@@ -117,7 +117,7 @@ class Api {
     return operation.resume && offset ? { ...input, [operation.resume.field]: offset } : input;
   }
 
-  async #respond(request: Request, { operation, input, place, describe }: Asked): Promise<Response> {
+  async #respond(request: Request, { operation, input, permit, describe }: Asked): Promise<Response> {
     const { maxWaitMs, heartbeatMs } = this.#settings;
     const key = operation.isReading ? undefined : keyOf(request);
     const over = new AbortController();
@@ -132,7 +132,7 @@ class Api {
       request.signal.removeEventListener('abort', end);
       over.abort(new QuorateError('UNKNOWN_OUTCOME', 'The client has left.', { reason: 'cancelled' }));
       ignorePromise(replies.return()); // The request has ended, so there is nobody to tell of a failure.
-      place.leave();
+      permit.leave();
     };
     // With a key, the work goes on when the client leaves, so that its repeat finds the answer.
     if (key === undefined || operation.isStreamed) {
@@ -208,7 +208,7 @@ function withoutSlash({ pathname, search }: URL): Response {
 interface Asked {
   readonly operation: Operation;
   readonly input: Input<Fields>;
-  readonly place: Place;
+  readonly permit: Permit;
   describe(error: unknown): Problem;
 }
 

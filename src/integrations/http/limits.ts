@@ -6,7 +6,7 @@ import type { Settings } from './options.ts';
 import { type Refusal, refusal } from './problems.ts';
 
 /** The share of one request. */
-export interface Place {
+export interface Permit {
   readonly share: HeapShare;
   /** Counts a part of the body, or throws the refusal. */
   take(bytes: number): void;
@@ -20,7 +20,7 @@ const busy = (why: string, limit: keyof Settings, retryAfterMs = 1_000): Refusal
 export class Limits {
   readonly #settings: Settings;
   readonly #rate: TokenBucket;
-  readonly #places = new Set<Place>();
+  readonly #places = new Set<Permit>();
   #bytes = 0;
 
   constructor(settings: Settings) {
@@ -30,7 +30,7 @@ export class Limits {
   }
 
   /** Admits a request, or throws the refusal. */
-  enter(): Place {
+  enter(): Permit {
     const { maxRequests, maxBodyBytes, requestsPerSecond } = this.#settings;
     const now = realClock.now();
     if (this.#places.size >= maxRequests) throw busy(`${maxRequests} requests are in progress`, 'maxRequests');
@@ -39,7 +39,7 @@ export class Limits {
       throw busy(`There are more than ${requestsPerSecond} requests in a second`, 'requestsPerSecond', waitMs);
     }
     let held = 0;
-    const place: Place = {
+    const permit: Permit = {
       share: new HeapShare(),
       take: (bytes) => {
         if (this.#bytes + bytes > 4 * maxBodyBytes) throw busy('Too many large bodies are in progress', 'maxBodyBytes');
@@ -47,11 +47,11 @@ export class Limits {
         held += bytes;
       },
       leave: () => {
-        if (this.#places.delete(place)) this.#bytes -= held;
-        place.share.release();
+        if (this.#places.delete(permit)) this.#bytes -= held;
+        permit.share.release();
       },
     };
-    this.#places.add(place);
-    return place;
+    this.#places.add(permit);
+    return permit;
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
-import type { Place, Site } from '../web/sites.ts';
+import type { ListenAddress, Site } from '../web/sites.ts';
 import { httpHandler } from './handler.ts';
 import type { HttpOptions } from './options.ts';
 
@@ -19,7 +19,7 @@ interface ApiOptions extends Omit<HttpOptions, 'token' | 'prefix'> {
   readonly piped?: string | undefined;
 }
 
-export function apiSite(at: Place, mesh: Mesh, { tokenFile: given, piped, ...options }: ApiOptions): Site {
+export function apiSite(at: ListenAddress, mesh: Mesh, { tokenFile: given, piped, ...options }: ApiOptions): Site {
   const fromEnvironment = process.env[variable]?.trim() ?? '';
   const tokenFile = given ?? (fromEnvironment === '' ? ownTokenFile(mesh.status().dataDir) : undefined);
   const token = piped?.trim() ?? (tokenFile === undefined ? fromEnvironment : readToken(tokenFile));

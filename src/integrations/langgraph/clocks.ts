@@ -9,7 +9,7 @@ const maxWaitMs = 5000;
 const timeBased = /^[\da-f]{8}-[\da-f]{4}-6[\da-f]{3}-/;
 
 /** Waits until this host's clock has passed the time of a checkpoint, if that is soon. */
-export async function outwait(time: string): Promise<void> {
+export async function waitForClock(time: string): Promise<void> {
   const aheadMs = Date.parse(time) - Date.now();
   if (aheadMs >= 0 && aheadMs <= maxWaitMs) await sleep(aheadMs + 2);
 }

@@ -68,7 +68,7 @@ export class Reader {
     ]);
     checkpoint.channel_values = Object.fromEntries(values);
     if (checkpoint.v < 4 && parent !== undefined) {
-      // Before format 4, sends were kept only as writes of the parent.
+      // Before LangGraph's format 4, sends were kept only as writes of the parent.
       const earlier = (await parentOf(thread, row))?.tasks ?? [];
       const sends = await this.#writes(thread, earlier, (channel) => channel === TASKS);
       const versions = Object.values(checkpoint.channel_versions);

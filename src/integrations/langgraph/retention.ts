@@ -18,7 +18,7 @@ export interface Outline {
   readonly held: ReadonlySet<string>;
   /** The channels that its tasks wrote to. */
   readonly written: ReadonlySet<string>;
-  /** Before format 4, sends were kept only as writes of the parent. */
+  /** Before LangGraph's format 4, sends were kept only as writes of the parent. */
   readonly needsParent: boolean;
 }
 

@@ -23,7 +23,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
 import { checkMesh, update } from '../rows.ts';
 import { Answers, caller, questionsAfter, runIdOf } from './answers.ts';
-import { checkOrder, outwait } from './clocks.ts';
+import { checkOrder, waitForClock } from './clocks.ts';
 import { checkKeep, hasEarlierWriter, prune } from './prune.ts';
 import { configOf, kindOf, noHistories, Reader } from './reader.ts';
 import { deltaChannelsOf } from './retention.ts';
@@ -92,7 +92,7 @@ export class MeshSaver extends BaseCheckpointSaver {
       if (isRun && id !== undefined && thread.isPruned(namespace, id)) throw prunedAway(threadId, id);
       const saved = await thread.find(namespace, id);
       if (saved === undefined) return undefined;
-      await outwait(saved.row.time);
+      await waitForClock(saved.row.time);
       return this.#answers.guard(thread, saved, config, await this.#tuple(thread, saved));
     });
   }

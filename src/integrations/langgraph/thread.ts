@@ -25,7 +25,7 @@ export interface CheckpointRow {
   readonly namespace: string;
   readonly parent: string | undefined;
   readonly time: string;
-  /** One more than its parent's. Missing in rows of earlier releases. */
+  /** One more than its parent's. A stored row may lack it. */
   readonly depth?: number;
   /** Without the values of its channels. */
   readonly checkpoint: Stored;
@@ -36,7 +36,7 @@ export interface CheckpointRow {
 export interface TaskRow {
   readonly task: string;
   readonly writes: readonly (readonly [index: number, channel: string, value: Stored, path: string])[];
-  /** When it was last written. Missing in rows of earlier releases. */
+  /** When it was last written. A stored row may lack it. */
   readonly time?: number;
   /** The version at which its questions or answers last changed, unless that is the row's own. */
   readonly askedAt?: number | undefined;
@@ -63,14 +63,14 @@ export interface Pin {
   readonly time: number;
 }
 
-export interface Life {
+export interface ThreadIncarnation {
   readonly id: string;
   readonly life: number;
   readonly createdAt: number;
 }
 
 export const unpruned: Fence = { generation: 0, horizons: {} };
-export const prefixOfLife = ({ id, life }: Omit<Life, 'createdAt'>): string =>
+export const prefixOfLife = ({ id, life }: Omit<ThreadIncarnation, 'createdAt'>): string =>
   `rows/${digest(id)}/${life.toString(36)}/`;
 export const idsIn = (values: readonly Stored[]): string[] =>
   values.flatMap(([, content]) => (typeof content === 'string' ? [content] : []));
@@ -87,7 +87,7 @@ function descending(id: string): string {
 }
 
 /** One life of a thread, as far as it was pruned when this was made. */
-export class Thread implements Life {
+export class Thread implements ThreadIncarnation {
   readonly id: string;
   readonly life: number;
   readonly createdAt: number;
@@ -96,7 +96,7 @@ export class Thread implements Life {
   readonly values: Values;
   readonly #map: StrongMap<unknown>;
 
-  constructor(map: StrongMap<unknown>, life: Life, fence: Fence, cache: ValueCache) {
+  constructor(map: StrongMap<unknown>, life: ThreadIncarnation, fence: Fence, cache: ValueCache) {
     this.id = life.id;
     this.life = life.life;
     this.createdAt = life.createdAt;

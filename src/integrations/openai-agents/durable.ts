@@ -15,7 +15,7 @@ import {
   type Tool,
 } from '@openai/agents';
 import { type Flow, QuorateError } from '../../index.ts';
-import { withMembers } from './members.ts';
+import { withMembers } from '../wrappers.ts';
 import { withFirstOffer } from './mesh-tools.ts';
 import { modelSteps } from './model-steps.ts';
 import { sessionSteps } from './session-steps.ts';

@@ -16,7 +16,7 @@ import {
 import { fieldOf } from '../../base/thrown-fields.ts';
 import type { StepContext } from '../../index.ts';
 import { Live, signalOf } from '../flow-steps.ts';
-import { withMembers } from './members.ts';
+import { withMembers } from '../wrappers.ts';
 import { isBreak, type Recording, record, responseOf } from './recording.ts';
 import { type Steps, stored } from './steps.ts';
 

@@ -9,7 +9,7 @@ import {
   UserError,
 } from '@openai/agents';
 import type { Flow } from '../../index.ts';
-import { withMembers } from './members.ts';
+import { withMembers } from '../wrappers.ts';
 import { MeshSession, type SessionStep, sessionStep } from './session.ts';
 import { type Steps, stored } from './steps.ts';
 

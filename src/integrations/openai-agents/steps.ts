@@ -10,7 +10,7 @@ import {
 import type { Flow, StepContext, StepOptions } from '../../index.ts';
 import { FlowSteps } from '../flow-steps.ts';
 import { packing } from '../packing.ts';
-import { withMembers } from './members.ts';
+import { withMembers } from '../wrappers.ts';
 
 /** The SDK and its users decide by these classes. */
 function restore(error: Error): Error {

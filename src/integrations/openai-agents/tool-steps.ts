@@ -15,7 +15,7 @@ import {
 } from '@openai/agents';
 import { isQuorateError, QuorateError, type StepContext, type StepOptions } from '../../index.ts';
 import { signalOf } from '../flow-steps.ts';
-import { copyWith, withMembers } from './members.ts';
+import { copyWith, withMembers } from '../wrappers.ts';
 import { guardrailSteps, type Steps } from './steps.ts';
 
 /** The options of the steps of one tool. */
@@ -100,13 +100,13 @@ export class ToolSteps {
 
 function localSteps(steps: Steps, given: Exclude<Tool, HostedTool>, options: ToolOptions): Tool {
   const { tools = {} } = options;
-  const terms = Object.hasOwn(tools, given.name) ? tools[given.name] : undefined;
-  if (given.type === 'function') return functionSteps(steps, given, terms, options.approvalTimeoutMs);
-  if (terms === false) return given;
+  const stepOptions = Object.hasOwn(tools, given.name) ? tools[given.name] : undefined;
+  if (given.type === 'function') return functionSteps(steps, given, stepOptions, options.approvalTimeoutMs);
+  if (stepOptions === false) return given;
   const methodSteps = (owner: object, methods: readonly string[]): object => {
     const asStep = (method: string) => (input: unknown, context: unknown) =>
       steps.run(`tool ${given.name}`, () => Reflect.get(owner, method).call(owner, input, context), {
-        ...(terms as StepOptions<unknown>),
+        ...(stepOptions as StepOptions<unknown>),
         input,
       });
     return withMembers(owner, (key) => (typeof key === 'string' && methods.includes(key) ? asStep(key) : undefined));
@@ -126,13 +126,13 @@ type Outcome = { readonly output: unknown } | { readonly needsApproval: true };
 function functionSteps(
   steps: Steps,
   given: FunctionTool,
-  terms: ToolStepOptions | false | undefined,
+  stepOptions: ToolStepOptions | false | undefined,
   approvalTimeoutMs: number | undefined,
 ): FunctionTool {
-  const { undo, ...options } = terms || {};
+  const { undo, ...options } = stepOptions || {};
   const attempt = async (call: Call, isApproved: boolean): Promise<Outcome> => {
     const shown = { input: argumentsOf(call) };
-    if (terms === false) {
+    if (stepOptions === false) {
       const asks = !isApproved && given.needsApproval !== noApproval;
       if (asks && (await steps.run(`policy ${given.name}`, () => needsApproval(given, call), shown))) {
         return { needsApproval: true };

@@ -23,7 +23,7 @@ import { stateDirectory } from '../../storage/state-directory.ts';
 import { repositoriesIn } from '../sessions/checkout.ts';
 import { readOwn, replace } from './files.ts';
 import { hookScripts } from './hook-script.ts';
-import { type Joining, joiningAfter, optionsOf } from './joining.ts';
+import { type JoinSettings, joiningAfter, optionsOf } from './join-settings.ts';
 
 const lookEveryMs = 50;
 const answerTimeoutMs = 5_000;
@@ -43,10 +43,10 @@ export interface Endpoint {
   readonly hook: string;
 }
 
-interface Kept {
+interface ProcessRecord {
   readonly port: number;
   readonly secret: string;
-  readonly joining: Joining;
+  readonly joining: JoinSettings;
   /** Whether the background process founded the mesh on this machine. */
   readonly hasFounded: boolean;
 }
@@ -61,7 +61,7 @@ interface Running {
 interface Started {
   readonly client: ControlClient;
   readonly endpoint: Endpoint;
-  readonly joining: Joining;
+  readonly joining: JoinSettings;
   readonly isNew: boolean;
 }
 
@@ -87,7 +87,7 @@ export class Background {
    * Starts the process unless it is running. Restarts it if `told` changes its join settings. If it cannot start with
    * the new settings, they are discarded and it restarts with the old ones. `interrupted` cancels the wait.
    */
-  async start(interrupted: AbortSignal, told: Joining = {}): Promise<Started> {
+  async start(interrupted: AbortSignal, told: JoinSettings = {}): Promise<Started> {
     const before = this.#kept();
     const old = before?.joining ?? {};
     const joining = joiningAfter(old, told);
@@ -96,7 +96,7 @@ export class Background {
     if (before !== undefined && running?.client !== undefined) {
       const { client } = running;
       if (isAlike && client.greeting.version === version) {
-        this.#keep(before); // The hook script may be of an earlier release, or name a program that is gone.
+        this.#keep(before); // The hook script may be out of date, or name a program that is gone.
         return { client, endpoint: this.#endpoint(before), joining, isNew: false };
       }
       client.close();
@@ -107,7 +107,7 @@ export class Background {
     const secret = before?.port === port ? before.secret : randomBytes(24).toString('base64url');
     const hasFounded = before?.hasFounded ?? this.#mayFound();
     // Save before starting, so that the process can be found even if this one is killed.
-    const kept: Kept = { port, secret, joining: old, hasFounded };
+    const kept: ProcessRecord = { port, secret, joining: old, hasFounded };
     this.#keep(kept);
     try {
       const client = await this.#launch(kept, joining, interrupted);
@@ -174,15 +174,15 @@ export class Background {
     }
   }
 
-  #endpoint({ port, secret }: Kept): Endpoint {
+  #endpoint({ port, secret }: ProcessRecord): Endpoint {
     return { port, secret, hook: join(this.folder, hookName) };
   }
 
-  #kept(): Kept | undefined {
-    return readOwn<Kept>(this.#file);
+  #kept(): ProcessRecord | undefined {
+    return readOwn<ProcessRecord>(this.#file);
   }
 
-  #keep(kept: Kept): void {
+  #keep(kept: ProcessRecord): void {
     mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     replace(this.#file, JSON.stringify(kept), 0o600);
     const header = join(this.folder, 'header');
@@ -191,7 +191,7 @@ export class Background {
     for (const [file, script] of hookScripts({ hook, port, header })) replace(file, script, 0o600);
   }
 
-  async #running(kept: Kept | undefined): Promise<Running | undefined> {
+  async #running(kept: ProcessRecord | undefined): Promise<Running | undefined> {
     const found = kept && (await nodeBehind(kept));
     if (found === undefined) return undefined;
     const client = await connectControl(found.control).catch(ignoring('CONTROL_UNAVAILABLE'));
@@ -199,7 +199,7 @@ export class Background {
   }
 
   /** Starts the process and resolves once it answers. Terminates it if the wait fails. */
-  async #launch(kept: Kept, joining: Joining, interrupted: AbortSignal): Promise<ControlClient> {
+  async #launch(kept: ProcessRecord, joining: JoinSettings, interrupted: AbortSignal): Promise<ControlClient> {
     const child = this.#spawn(kept, joining);
     try {
       for (;;) {
@@ -216,14 +216,14 @@ export class Background {
   }
 
   /** Restarts the process with its previous settings. If it does not start either, the caller's error suffices. */
-  async #goOn(kept: Kept): Promise<void> {
+  async #goOn(kept: ProcessRecord): Promise<void> {
     const client = await this.#launch(kept, kept.joining, new AbortController().signal).catch(
       warnUnless('restarting the previous process', isQuorateError),
     );
     client?.close();
   }
 
-  #notStarted(joining: Joining): QuorateError {
+  #notStarted(joining: JoinSettings): QuorateError {
     const log = join(this.folder, logName);
     const why = readFileSync(log, 'utf8').trim() || `It could not even write the reason to ${log}. Is the disk full?`;
     const options = optionsOf(joining).join(' ');
@@ -234,7 +234,7 @@ export class Background {
   }
 
   /** Spawns the process in its own session, so that it outlives the terminal. */
-  #spawn({ port, secret }: Kept, joining: Joining): ChildProcess {
+  #spawn({ port, secret }: ProcessRecord, joining: JoinSettings): ChildProcess {
     const own = ['up', '--data-dir', join(this.folder, nodeFolder), '--mcp', String(port)];
     const log = openSync(join(this.folder, logName), 'w', 0o600);
     const program = [...process.execArgv, process.argv[1] as string];
@@ -275,7 +275,7 @@ const about = v.object({ pid: v.number(), control: v.string() });
  * Queries the port directly, bypassing any proxy. Returns undefined if nothing listens there, or another program does.
  * Rejects with `CONTROL_UNAVAILABLE` on timeout.
  */
-async function nodeBehind({ port, secret }: Kept): Promise<v.InferOutput<typeof about> | undefined> {
+async function nodeBehind({ port, secret }: ProcessRecord): Promise<v.InferOutput<typeof about> | undefined> {
   const headers = { authorization: `Bearer ${secret}` };
   const signal = AbortSignal.timeout(answerTimeoutMs);
   try {

@@ -6,7 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { parseJson } from '../../control/field.ts';
 import { plainValue } from '../../control/json.ts';
-import { act, answerTo, approvalsOf } from '../../control/overview/acts.ts';
+import { act, answerTo, approvalsOf } from '../../control/overview/actions.ts';
 import { readable } from '../../control/shell/readable.ts';
 import { few, paint, table } from '../../control/text.ts';
 import type { ClaimStatus, Value, WorkflowStatus } from '../../index.ts';
@@ -66,8 +66,8 @@ export async function readBoard(client: ControlClient, checkout: Checkout): Prom
 function holdersOf({ paths, owner }: ClaimStatus, all: readonly ClaimStatus[]): readonly ClaimStatus[] {
   const wanted = parsePatterns(paths) ?? [];
   const held = all.filter((other) => other.token !== undefined && (owner ?? '') !== other.owner);
-  const rivals = held.filter((other) => overlap(parsePatterns(other.paths) ?? [], wanted));
-  return [...new Map(rivals.map((claim) => [claim.owner ?? claim.token, claim])).values()];
+  const overlapping = held.filter((other) => overlap(parsePatterns(other.paths) ?? [], wanted));
+  return [...new Map(overlapping.map((claim) => [claim.owner ?? claim.token, claim])).values()];
 }
 
 const ofTask = ({ queue, key, id, holder, question }: TaskQuestion): Question => ({

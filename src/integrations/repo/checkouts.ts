@@ -4,17 +4,17 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../base/errors.ts';
+import { type EarlierEdit, isOfSettings, originFrom } from '../../deprecated/repo-settings.ts';
 import { mainCheckout } from '../sessions/git.ts';
 import type { Endpoint } from './background.ts';
 import { type Entry, readOwn, replace } from './files.ts';
-import { hosts, type Place } from './hosts.ts';
-import { type EarlierEdit, originFrom } from './settings/earlier-edits.ts';
+import { hosts, type SetupTarget } from './hosts.ts';
 import { ignore, stopIgnoring } from './settings/ignoring.ts';
 import { filesOf, type Inspection, inspect, plansFor, wantedBy } from './settings/inspection.ts';
 import { callsUs, SettingsFiles } from './settings/settings-file.ts';
 import type { Path } from './settings/syntax.ts';
 
-interface Kept {
+interface CheckoutRecord {
   readonly root: string;
   readonly entries: readonly Entry[];
   /** Only earlier releases have any. */
@@ -30,16 +30,14 @@ export interface Changes {
 
 /** For finding where entries lie, which does not depend on the endpoint. */
 const nowhere: Endpoint = { port: 0, secret: '', hook: '' };
-const placeOf = (root: string, endpoint: Endpoint): Place => ({ endpoint, root, main: mainCheckout(root) });
-const entriesAt = (place: Place): readonly Entry[] => hosts.flatMap((host) => host.entries(place));
-/** Earlier releases also recorded plain text, for TOML and for git. */
-const settingsOf = (kept: Kept | undefined): readonly Entry[] =>
-  kept?.entries.filter(({ file }) => /\.(json|toml)$/.test(file)) ?? [];
+const setupTargetOf = (root: string, endpoint: Endpoint): SetupTarget => ({ endpoint, root, main: mainCheckout(root) });
+const entriesAt = (target: SetupTarget): readonly Entry[] => hosts.flatMap((host) => host.entries(target));
+const settingsOf = (kept: CheckoutRecord | undefined): readonly Entry[] => kept?.entries.filter(isOfSettings) ?? [];
 
 /** Inspects the set-up of each agent that the user has. `again` is the command that sets a checkout up. */
 export function inspectCheckout(root: string, endpoint: Endpoint, again: string): readonly Inspection[] {
-  const place = placeOf(root, endpoint);
-  return plansFor(place).map((plan) => inspect(plan, place, again));
+  const target = setupTargetOf(root, endpoint);
+  return plansFor(target).map((plan) => inspect(plan, target, again));
 }
 
 export class Checkouts {
@@ -65,9 +63,9 @@ export class Checkouts {
   /** Gives the checkout's agents the current hooks and tools, in the place of any earlier ones. */
   setUp(root: string, endpoint: Endpoint): Changes {
     const files = this.#files();
-    const place = placeOf(root, endpoint);
-    const entries = plansFor(place).flatMap(wantedBy);
-    const known = [...settingsOf(this.#kept(root)), ...entriesAt(place)];
+    const target = setupTargetOf(root, endpoint);
+    const entries = plansFor(target).flatMap(wantedBy);
+    const known = [...settingsOf(this.#kept(root)), ...entriesAt(target)];
     this.#keep({ root, entries, edits: [] });
     // Git must ignore a file before it has the secret.
     ignore(filesOf(entries));
@@ -124,19 +122,19 @@ export class Checkouts {
     return files;
   }
 
-  #keep(kept: Kept): void {
+  #keep(kept: CheckoutRecord): void {
     if (isDeepStrictEqual(this.#kept(kept.root), kept)) return;
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     replace(this.#fileOf(kept.root), JSON.stringify(kept), 0o600);
   }
 
-  #all(): readonly Kept[] {
+  #all(): readonly CheckoutRecord[] {
     const names = existsSync(this.#folder) ? readdirSync(this.#folder).filter((name) => name.endsWith('.json')) : [];
-    return names.flatMap((name) => readOwn<Kept>(join(this.#folder, name)) ?? []);
+    return names.flatMap((name) => readOwn<CheckoutRecord>(join(this.#folder, name)) ?? []);
   }
 
-  #kept(root: string): Kept | undefined {
-    return readOwn<Kept>(this.#fileOf(root));
+  #kept(root: string): CheckoutRecord | undefined {
+    return readOwn<CheckoutRecord>(this.#fileOf(root));
   }
 
   #fileOf(root: string): string {

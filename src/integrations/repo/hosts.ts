@@ -10,7 +10,7 @@ import type { Entry } from './files.ts';
 import { caller, type HookMode, hookCommand } from './hook-script.ts';
 import {
   claudeSwitches,
-  codexRival,
+  codexConflict,
   codexSwitches,
   geminiSwitches,
   homeOf,
@@ -24,13 +24,13 @@ export interface Host {
   /** Reports whether the user has installed or used this agent. */
   isHere(): boolean;
   /** Returns advice if a server named `quorate` in another file would collide with ours. */
-  rival?(): string | undefined;
+  conflict?(): string | undefined;
   /** Finds the settings that keep the `hooks` or the tools from working. */
-  switches?(place: Place, hooks: readonly Entry[]): Switches;
-  entries(place: Place): readonly Entry[];
+  switches?(target: SetupTarget, hooks: readonly Entry[]): Switches;
+  entries(target: SetupTarget): readonly Entry[];
 }
 
-export interface Place {
+export interface SetupTarget {
   readonly endpoint: Endpoint;
   /** The root of the checkout. */
   readonly root: string;
@@ -44,23 +44,23 @@ export function isInstalled(program: string): boolean {
   return folders.some((folder) => ['', '.exe', '.cmd'].some((end) => existsSync(join(folder, program + end))));
 }
 
-const address = (agent: string, { endpoint, root }: Place): string =>
+const address = (agent: string, { endpoint, root }: SetupTarget): string =>
   `http://127.0.0.1:${endpoint.port}/mcp/${caller(agent, root)}`;
-const headers = ({ endpoint }: Place): object => ({ Authorization: `Bearer ${endpoint.secret}` });
+const headers = ({ endpoint }: SetupTarget): object => ({ Authorization: `Bearer ${endpoint.secret}` });
 
-const command = (agent: string, { endpoint, root }: Place, mode?: HookMode): string =>
+const command = (agent: string, { endpoint, root }: SetupTarget, mode?: HookMode): string =>
   hookCommand(endpoint.hook, agent, root, mode);
 
 const claudeCode: Host = {
   name: 'Claude Code',
   isHere: () => isInstalled('claude') || existsSync(homeOf('CLAUDE_CONFIG_DIR', '.claude')),
   switches: claudeSwitches,
-  entries(place) {
-    const file = join(place.root, '.claude/settings.local.json');
-    const hooks = [{ type: 'command', command: command('claude', place), timeout: 10 }];
-    const edit = [{ type: 'command', command: command('claude', place, 'edit'), timeout: 10 }];
-    const start = [{ type: 'command', command: command('claude', place, 'start'), timeout: 10 }];
-    const server = { type: 'http', url: address('claude', { ...place, root: place.main }), headers: headers(place) };
+  entries(target) {
+    const file = join(target.root, '.claude/settings.local.json');
+    const hooks = [{ type: 'command', command: command('claude', target), timeout: 10 }];
+    const edit = [{ type: 'command', command: command('claude', target, 'edit'), timeout: 10 }];
+    const start = [{ type: 'command', command: command('claude', target, 'start'), timeout: 10 }];
+    const server = { type: 'http', url: address('claude', { ...target, root: target.main }), headers: headers(target) };
     const own = homeOf('CLAUDE_CONFIG_DIR', '');
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
@@ -75,7 +75,7 @@ const claudeCode: Host = {
       { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
       { file, at: ['hooks', 'Notification', ''], value: { matcher: 'idle_prompt', hooks } },
       { file, at: ['hooks', 'SessionEnd', ''], value: { hooks } },
-      { file: join(own, '.claude.json'), at: ['projects', place.main, 'mcpServers', 'quorate'], value: server },
+      { file: join(own, '.claude.json'), at: ['projects', target.main, 'mcpServers', 'quorate'], value: server },
     ];
   },
 };
@@ -83,17 +83,17 @@ const claudeCode: Host = {
 const codex: Host = {
   name: 'Codex',
   isHere: () => isInstalled('codex') || existsSync(homeOf('CODEX_HOME', '.codex')),
-  rival: codexRival,
+  conflict: codexConflict,
   switches: codexSwitches,
   entries(here) {
     // In a linked worktree, Codex reads the hooks of the main one.
-    const place = { ...here, root: here.main };
-    const file = join(place.root, '.codex/hooks.json');
-    const hooks = [{ type: 'command', command: command('codex', place), timeout: 10 }];
+    const target = { ...here, root: here.main };
+    const file = join(target.root, '.codex/hooks.json');
+    const hooks = [{ type: 'command', command: command('codex', target), timeout: 10 }];
     // Codex allows these events 3 s, and warns at each start about a hook that asks for more.
-    const brief = [{ type: 'command', command: command('codex', place), timeout: 3 }];
-    const edit = [{ type: 'command', command: command('codex', place, 'edit'), timeout: 10 }];
-    const start = [{ type: 'command', command: command('codex', place, 'start'), timeout: 10 }];
+    const brief = [{ type: 'command', command: command('codex', target), timeout: 3 }];
+    const edit = [{ type: 'command', command: command('codex', target, 'edit'), timeout: 10 }];
+    const start = [{ type: 'command', command: command('codex', target, 'start'), timeout: 10 }];
     // `codex exec` cancels a tool that is not approved. Those that start other work should still ask.
     const approved = { approval_mode: 'approve' };
     const tools = { who_works_here: approved, claim_files: approved, release_files: approved };
@@ -124,12 +124,12 @@ const gemini: Host = {
   except: 'when an editor starts it (--acp), or with --skip-trust',
   isHere: () => isInstalled('gemini') || existsSync(join(homeOf('GEMINI_CLI_HOME', ''), '.gemini')),
   switches: geminiSwitches,
-  entries(place) {
-    const file = join(place.root, '.gemini/settings.json');
-    const hooks = [{ type: 'command', command: command('gemini', place), timeout: 10_000 }];
-    const edit = [{ type: 'command', command: command('gemini', place, 'edit'), timeout: 10_000 }];
-    const start = [{ type: 'command', command: command('gemini', place, 'start'), timeout: 10_000 }];
-    const server = { httpUrl: address('gemini', place), headers: headers(place) };
+  entries(target) {
+    const file = join(target.root, '.gemini/settings.json');
+    const hooks = [{ type: 'command', command: command('gemini', target), timeout: 10_000 }];
+    const edit = [{ type: 'command', command: command('gemini', target, 'edit'), timeout: 10_000 }];
+    const start = [{ type: 'command', command: command('gemini', target, 'start'), timeout: 10_000 }];
+    const server = { httpUrl: address('gemini', target), headers: headers(target) };
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       { file, at: ['hooks', 'BeforeTool', ''], value: { matcher: 'write_file|replace|mcp_.*', hooks: edit } },
@@ -144,21 +144,21 @@ const gemini: Host = {
 const cursor: Host = {
   name: 'Cursor',
   isHere: () => isInstalled('cursor') || existsSync(join(homedir(), '.cursor')),
-  entries(place) {
-    const file = join(place.root, '.cursor/hooks.json');
-    const hook = { command: command('cursor', place) };
-    const edit = { command: command('cursor', place, 'edit') };
-    const server = { url: address('cursor', place), headers: headers(place) };
+  entries(target) {
+    const file = join(target.root, '.cursor/hooks.json');
+    const hook = { command: command('cursor', target) };
+    const edit = { command: command('cursor', target, 'edit') };
+    const server = { url: address('cursor', target), headers: headers(target) };
     return [
       { file, at: ['version'], value: 1 },
-      { file, at: ['hooks', 'sessionStart', ''], value: { command: command('cursor', place, 'start') } },
+      { file, at: ['hooks', 'sessionStart', ''], value: { command: command('cursor', target, 'start') } },
       { file, at: ['hooks', 'preToolUse', ''], value: { ...edit, matcher: 'Write|Delete|MCP' } },
       { file, at: ['hooks', 'postToolUse', ''], value: { ...edit, matcher: 'Write|Delete' } },
       { file, at: ['hooks', 'stop', ''], value: hook },
       { file, at: ['hooks', 'subagentStart', ''], value: hook },
       { file, at: ['hooks', 'subagentStop', ''], value: hook },
       { file, at: ['hooks', 'sessionEnd', ''], value: hook },
-      { file: join(place.root, '.cursor/mcp.json'), at: ['mcpServers', 'quorate'], value: server },
+      { file: join(target.root, '.cursor/mcp.json'), at: ['mcpServers', 'quorate'], value: server },
     ];
   },
 };

@@ -23,7 +23,7 @@ const maxLinks = 40;
 export const repositoriesIn = (state: string): string => join(state, '@repositories');
 
 /** How a host finds the file for a path, beyond what `readingsOf` allows for all. */
-export interface Habits {
+export interface PathRules {
   /** It decodes escapes such as `%20`. */
   readonly decodes?: boolean;
   /** It searches the folders below for a path that leads nowhere. */
@@ -31,7 +31,7 @@ export interface Habits {
 }
 
 /** An absolute path, and the part of a pattern that follows it. */
-interface Place {
+interface SplitPath {
   readonly path: string;
   readonly rest: string;
 }
@@ -102,7 +102,7 @@ export class Checkout {
   }
 
   /** Returns the claim names of all files that a host in `folder` may write for `text`, which is never a pattern. */
-  namesOfFile(text: string, folder: string, { decodes = false, searches = false }: Habits = {}): readonly string[] {
+  namesOfFile(text: string, folder: string, { decodes = false, searches = false }: PathRules = {}): readonly string[] {
     const disk = this.#disk;
     if (text.length > maxPathLength) return [];
     const readings = readingsOf(text, folder, disk);
@@ -137,7 +137,7 @@ export class Checkout {
   }
 
   /** The one place where a file gets its name. Returns undefined if it is in no checkout. */
-  #nameOf({ path, rest }: Place): string | undefined {
+  #nameOf({ path, rest }: SplitPath): string | undefined {
     const disk = this.#disk;
     const real = realPath(path, disk);
     // Tools may be served for a folder that is no repository.
@@ -158,8 +158,8 @@ function tooMany(path: string): never {
 }
 
 /** Returns where a pattern may lead. Places that exist count rather than others, but the first folder always counts. */
-function placesMeant(pattern: string, folders: readonly string[], disk: Disk): readonly Place[] {
-  const isThere = ({ path }: Place): boolean => disk.has(path);
+function placesMeant(pattern: string, folders: readonly string[], disk: Disk): readonly SplitPath[] {
+  const isThere = ({ path }: SplitPath): boolean => disk.has(path);
   const [first = [], ...others] = [...new Set(folders)].map((folder) =>
     readingsOf(pattern, folder, disk).flatMap((reading) => placesOfPattern(reading, folder, disk)),
   );
@@ -169,7 +169,7 @@ function placesMeant(pattern: string, folders: readonly string[], disk: Disk): r
 }
 
 /** Splits a pattern before its first segment with a wildcard. Only the part before that can be looked up. */
-function placesOfPattern(pattern: string, folder: string, disk: Disk): readonly Place[] {
+function placesOfPattern(pattern: string, folder: string, disk: Disk): readonly SplitPath[] {
   const wild = disk.has(disk.system.paths.resolve(folder, pattern)) ? -1 : pattern.search(/[*?]/);
   const at = wild < 0 ? pattern.length : pattern.lastIndexOf('/', wild) + 1;
   const tail = pattern.slice(at).replace(/\/(?:\.?\/)+/g, '/');
@@ -249,4 +249,16 @@ export function realPath(start: string, disk: Disk = ownDisk): string {
     return follow(paths.isAbsolute(to) ? to : `${folder}${paths.sep}${to}`);
   };
   return follow(start);
+}
+
+/**
+ * Returns the path as it was typed, which meets the claims of programs and of other machines, and then its names in a
+ * checkout, which meet those of coding agents.
+ */
+export function namesOfTyped(text: string, folder: string, disk: Disk = ownDisk): readonly string[] {
+  const around = (path: string): Checkout | undefined => Checkout.around(realPath(path, disk), disk);
+  const checkout = text === '' ? undefined : (around(folder) ?? around(disk.system.paths.resolve(folder, text)));
+  const names = checkout?.namesFrom([folder], text) ?? [];
+  const typed = isShared(text, disk) ? text : withSlashes(text, disk);
+  return names.length > 0 && parsePatterns([typed]) === undefined ? names : [typed, ...names];
 }

@@ -166,8 +166,8 @@ export class Session {
 
   async #hold(paths: readonly string[], purpose: string, waitMs: number, signal?: AbortSignal): Promise<HeldClaim> {
     const client = await this.#connected();
-    const terms = { paths, purpose, agent: this.agent, owner: this.owner };
-    const wanted = { operation: 'claim', input: { ...terms, ...waitingFor(waitMs) } };
+    const fields = { paths, purpose, agent: this.agent, owner: this.owner };
+    const wanted = { operation: 'claim', input: { ...fields, ...waitingFor(waitMs) } };
     const acquired = await acquire<Granted>(client, wanted, signal).catch((error: unknown) => {
       throw this.#told(error);
     });

@@ -8,8 +8,8 @@ import { isQuorateError } from '../../base/errors.ts';
 import { isAlive } from '../../control/shell/process-state.ts';
 import { Checkout } from './checkout.ts';
 import { Edits } from './edits.ts';
-import { type KeptSession, KeptSessions } from './kept-sessions.ts';
 import type { Session } from './session.ts';
+import { type SavedSession, SessionFile } from './session-file.ts';
 
 /** Each session has its own connection to the node, which accepts 64. */
 const maxSessions = 48;
@@ -52,11 +52,11 @@ export class Sessions {
     this.save(); // Some replies are streamed, and claims can be lost at any time.
   }, lookEveryMs).unref();
 
-  #kept: KeptSessions | undefined;
+  #kept: SessionFile | undefined;
 
   constructor(options: SessionsOptions) {
     this.#options = options;
-    if (options.file !== undefined) this.#kept = new KeptSessions(options.file);
+    if (options.file !== undefined) this.#kept = new SessionFile(options.file);
   }
 
   /**
@@ -164,7 +164,7 @@ export class Sessions {
     for (const id of [...this.#all.keys()]) this.end(id);
   }
 
-  async #resume({ agent, id, pid, root, claims, lost }: KeptSession): Promise<void> {
+  async #resume({ agent, id, pid, root, claims, lost }: SavedSession): Promise<void> {
     const known = this.of(agent, id);
     if (known === undefined) return;
     const { session, edits } = known;

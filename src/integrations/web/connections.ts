@@ -26,7 +26,7 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
   };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
   const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
-  server.places.most = maxConnections;
+  server.slots.most = maxConnections;
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
   // Node.js would also ask for every body, even for one that the headers show to be too large.
   server.on('checkContinue', (request, answer) => server.emit('request', request, answer));
@@ -58,7 +58,7 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
 }
 
 class LimitedServer extends Server {
-  readonly places = new Places();
+  readonly slots = new ConnectionSlots();
 
   /** Counts each new connection, and wraps it. The `connection` event of an HTTP server accepts any `Duplex`. */
   override emit(event: string, ...args: unknown[]): boolean {
@@ -71,7 +71,7 @@ class LimitedServer extends Server {
     }
     if (event !== 'connection') return super.emit(event, ...args);
     const socket = args[0] as Socket;
-    this.places.take(socket);
+    this.slots.take(socket);
     return super.emit(event, new SlicedSocket(socket));
   }
 }
@@ -87,7 +87,7 @@ class LimitedRequest extends IncomingMessage {
   }
 }
 
-class Places {
+class ConnectionSlots {
   most = fewConnections;
   /** The connections of each address, oldest first. */
   readonly #byAddress = new Map<string, Set<Socket>>();

@@ -4,6 +4,8 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { extname, join } from 'node:path';
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
@@ -12,8 +14,7 @@ import { toJson } from '../../control/json.ts';
 import { readValue } from '../../control/json-form.ts';
 import { ask, isReading } from '../../control/operations.ts';
 import type { Mesh } from '../../index.ts';
-import { pageFiles } from './page-files.ts';
-import type { Place, Site } from './sites.ts';
+import type { ListenAddress, Site } from './sites.ts';
 
 export interface DashboardOptions {
   /** The options that the node was started with. */
@@ -50,7 +51,7 @@ const request = v.strictObject({
 });
 
 /** Returns the dashboard site for the address `at`. The page URL contains a new access token. */
-export async function dashboard(at: Place, mesh: Mesh, options: DashboardOptions): Promise<Site> {
+export async function dashboard(at: ListenAddress, mesh: Mesh, options: DashboardOptions): Promise<Site> {
   const token = randomBytes(18).toString('base64url');
   return { at, token, page: `/#token=${token}`, routes: await routesOf(mesh, options) };
 }
@@ -118,3 +119,18 @@ async function answerTo(
 }
 
 const refused = (status: number, text: string): Response => new Response(`${text}\n`, { status });
+
+type PageFiles = Readonly<Record<string, string>>;
+
+/** Loads the files of the page. The package includes them prebuilt. In a clone they are built on demand. */
+async function pageFiles(): Promise<PageFiles> {
+  const { dirname, filename } = import.meta;
+  if (extname(filename) === '.ts') {
+    // The path is a variable, so that the bundler does not include the build script in the package.
+    const builder = join(dirname, '../../../scripts/build.ts');
+    const { buildPage } = (await import(builder)) as { buildPage(): Promise<PageFiles> };
+    return buildPage();
+  }
+  const folder = join(dirname, 'page');
+  return Object.fromEntries(readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'utf8')]));
+}

@@ -2,18 +2,19 @@
  * Serves the HTTP sites of a node, each at the address given by its flag. Sites with the same address share a server.
  * Every server also has the health routes.
  */
+
 import * as v from 'valibot';
+import type { Finding } from '../../base/reporting/finding.ts';
 import type { Kind } from '../../control/field.ts';
 import type { Mesh } from '../../index.ts';
-import { healthRoutes } from './health.ts';
 import { serveWeb, type WebOptions, type WebServer } from './server.ts';
 
 /** Where a server listens. */
-export type Place = Pick<WebOptions, 'host' | 'port'>;
+export type ListenAddress = Pick<WebOptions, 'host' | 'port'>;
 
 const problem = 'must be a port, or an address of this machine with one: 8080, 0.0.0.0:8080';
 /** An address, written as `8080`, `0.0.0.0:8080`, `[::]:8080` or `node-1:8080`. */
-export const place: Kind<Place> = {
+export const listenAddress: Kind<ListenAddress> = {
   schema: v.object(
     {
       host: v.optional(v.string()),
@@ -27,21 +28,21 @@ export const place: Kind<Place> = {
   },
 };
 
-/** Like `place`, but a flag without a value selects a free port on loopback. */
-export const anyPlace: Kind<Place> = {
+/** Like `listenAddress`, but a flag without a value selects a free port on loopback. */
+export const anyListenAddress: Kind<ListenAddress> = {
   schema: v.union([
     v.pipe(
       v.literal(true),
       v.transform(() => ({ port: 0 })),
     ),
-    place.schema,
+    listenAddress.schema,
   ]),
-  parse: place.parse,
+  parse: listenAddress.parse,
 };
 
 /** The routes that one flag enables. Without a token, they are all public. */
 export interface Site extends Pick<WebOptions, 'routes' | 'token' | 'maxConnections'> {
-  readonly at: Place;
+  readonly at: ListenAddress;
   /** The path of the page to open in a browser. */
   readonly page?: string;
   /** The path of the HTTP API, and the file or variable that has its token. */
@@ -82,4 +83,23 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
 function routesOf({ routes, token }: Site): WebOptions['routes'] {
   if (token !== undefined) return routes;
   return Object.fromEntries(Object.entries(routes).map(([path, route]) => [path, { ...route, isOpen: true }]));
+}
+
+/** Returns the routes for liveness and readiness. With `?verbose`, a response also lists the findings and their advice. */
+function healthRoutes(mesh: Pick<Mesh, 'health'>): WebOptions['routes'] {
+  const answer = (isWell: boolean, word: string, request: Request): Response => {
+    const isVerbose = new URL(request.url).searchParams.has('verbose');
+    const lines = [isWell ? word : `not ${word}`, ...(isVerbose ? mesh.health().findings.map(describe) : [])];
+    return new Response(`${lines.join('\n')}\n`, { status: isWell ? 200 : 503 });
+  };
+  return {
+    '/livez': { isOpen: true, answer: (request) => answer(mesh.health().alive, 'alive', request) },
+    '/readyz': { isOpen: true, answer: (request) => answer(mesh.health().ready, 'ready', request) },
+  };
+}
+
+function describe({ check, found, advice, since, unready }: Finding): string {
+  const sign = unready === true ? '✗' : '!';
+  const began = since === undefined ? '' : ` (since ${new Date(since).toISOString()})`;
+  return `${sign} ${check}: ${found}${began}\n  → ${advice}`;
 }

@@ -38,7 +38,7 @@ export function resumptionOver<Custom>(
     listed: listed.size,
     hasFoundMesh() {
       const answered = membership.diagnostics().bootstrap.filter(({ address, peer, error }) => {
-        const isUp = peer === undefined ? error?.data['self'] === true : entries.standing(peer) === 'live';
+        const isUp = peer === undefined ? error?.data['self'] === true : entries.livenessOf(peer) === 'live';
         return listed.has(address) && isUp;
       });
       const { present, quorum } = coordination().coordination.status();

@@ -218,7 +218,7 @@ export class Provider {
     ).slice(0, maxAsked);
     const answers = asked.map(async (peer) => named.push(...(await this.#linkTo(peer).who(name))));
     await within(clock, askMs, Promise.all(answers));
-    const isThere = (node: NodeId): boolean => network.isConnected(node) || entries.standing(node) === 'live';
+    const isThere = (node: NodeId): boolean => network.isConnected(node) || entries.livenessOf(node) === 'live';
     const stored = this.#holders.others(name).stored.filter((node) => !before.stored.includes(node));
     return [...new Set([...named.filter((node) => !isKnown(node) && isThere(node)), ...stored])];
   }

@@ -1,5 +1,5 @@
 /**
- * The registry of a mesh: a merged view of the registry feeds of all nodes, which `LivingFeeds` reads.
+ * The registry of a mesh: a merged view of the registry feeds of all nodes, which `LiveNodeFeeds` reads.
  *
  * Entries from other nodes are untrusted. An invalid entry is counted and treated as a deletion, regardless of the
  * previous value, so that all nodes reach the same view. A claim with a timestamp more than a minute ahead takes effect
@@ -19,7 +19,7 @@ import { type AgentRecord, makeRecord } from '../../crdt/registry/record.ts';
 import { entryOfRecord, recordOfEntry } from '../../crdt/registry/record-fields.ts';
 import type { Claim } from '../../crdt/registry/view.ts';
 import type { Membership } from '../membership/membership.ts';
-import { LivingFeeds } from '../sharing/living-feeds.ts';
+import { LiveNodeFeeds } from '../sharing/live-node-feeds.ts';
 import { LocalRegistry, type RegistryDependencies } from './local-registry.ts';
 import { PrematureClaims } from './premature-claims.ts';
 
@@ -65,7 +65,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   readonly #premature: PrematureClaims;
   /** Strong claims whose proofs cannot be verified yet. The claims themselves stay in their authors' feeds. */
   readonly #unverified = new Map<NodeId, Set<AgentId>>();
-  readonly #living: LivingFeeds;
+  readonly #living: LiveNodeFeeds;
   #malformed = 0;
   #last: RefusedEntries['last'];
   #stopping: Promise<void> | undefined;
@@ -74,7 +74,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     super(dependencies);
     this.#on = dependencies;
     const { feeds, membership, clock } = dependencies;
-    this.#living = new LivingFeeds({
+    this.#living = new LiveNodeFeeds({
       store: 'registry',
       feeds,
       membership,

@@ -1,4 +1,4 @@
-/** Shared entries for a cluster: one store of the signed feeds, read by `LivingFeeds` into an `EntriesView`. */
+/** Shared entries for a cluster: one store of the signed feeds, read by `LiveNodeFeeds` into an `EntriesView`. */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -6,8 +6,8 @@ import { Emitter } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
 import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import { holdsAll, isGone, type Membership } from '../membership/membership.ts';
-import { isLive, LivingFeeds } from './living-feeds.ts';
-import type { SharedEntries, Standing } from './shared-entries.ts';
+import { isLive, LiveNodeFeeds } from './live-node-feeds.ts';
+import type { Liveness, SharedEntries } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 
 export interface FeedEntriesOptions {
@@ -26,7 +26,7 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
   readonly #feeds: Feeds;
   readonly #membership: Membership;
   readonly #nodes: Emitter<{ change: undefined }>;
-  readonly #living: LivingFeeds;
+  readonly #living: LiveNodeFeeds;
   readonly #onHoldAll: FeedEntriesOptions['onHoldAll'];
   readonly #unsubscribe: () => void;
 
@@ -38,7 +38,7 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     this.#feeds = feeds;
     this.#membership = membership;
     this.#nodes = new Emitter((error) => onError(error, 'listener of the live nodes'));
-    this.#living = new LivingFeeds({
+    this.#living = new LiveNodeFeeds({
       store,
       feeds,
       membership,
@@ -112,7 +112,7 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     return this.#membership.get(node)?.zone;
   }
 
-  standing(node: NodeId): Standing {
+  livenessOf(node: NodeId): Liveness {
     const member = this.#membership.get(node);
     if (node === this.self || isLive(member)) return 'live';
     if (member === undefined) return 'unknown';

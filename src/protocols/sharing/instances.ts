@@ -5,9 +5,9 @@ import { QuorateError } from '../../base/errors.ts';
 /** The maximum number of instances of one kind. Each shared instance costs an entry, and a timer while in use. */
 const maxInstances = 1_000;
 
-export class Instances<Thing> {
+export class Instances<Instance> {
   readonly #kind: string;
-  readonly #byId = new Map<string, { readonly thing: Thing; readonly options: unknown }>();
+  readonly #byId = new Map<string, { readonly instance: Instance; readonly options: unknown }>();
   #hasStopped = false;
 
   /** `kind` is the name used in error messages. */
@@ -15,12 +15,12 @@ export class Instances<Thing> {
     this.#kind = kind;
   }
 
-  get(id: string): Thing | undefined {
-    return this.#byId.get(id)?.thing;
+  get(id: string): Instance | undefined {
+    return this.#byId.get(id)?.instance;
   }
 
-  all(): readonly Thing[] {
-    return [...this.#byId.values()].map(({ thing }) => thing);
+  all(): readonly Instance[] {
+    return [...this.#byId.values()].map(({ instance }) => instance);
   }
 
   refuseStopped(id: string): void {
@@ -32,12 +32,12 @@ export class Instances<Thing> {
    * Returns the instance with this id, creating it if needed. An existing instance must have equal `options`.
    * Throws `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`.
    */
-  obtain(id: string, options: unknown, make: () => Thing): Thing {
+  obtain(id: string, options: unknown, make: () => Instance): Instance {
     const kind = this.#kind;
     this.refuseStopped(id);
     const former = this.#byId.get(id);
     if (former !== undefined) {
-      if (isDeepStrictEqual(former.options, options)) return former.thing;
+      if (isDeepStrictEqual(former.options, options)) return former.instance;
       throw new QuorateError(
         'ALREADY_EXISTS',
         `This node has a ${kind} '${id}' with other options. Use the same ones, dispose of that one first, or choose another id.`,
@@ -51,9 +51,9 @@ export class Instances<Thing> {
         { id, limit: maxInstances },
       );
     }
-    const thing = make();
-    this.#byId.set(id, { thing, options });
-    return thing;
+    const instance = make();
+    this.#byId.set(id, { instance, options });
+    return instance;
   }
 
   forget(id: string): void {
@@ -61,7 +61,7 @@ export class Instances<Thing> {
   }
 
   /** Rejects further calls of `obtain`, and returns the existing instances. */
-  stop(): readonly Thing[] {
+  stop(): readonly Instance[] {
     const all = this.all();
     this.#hasStopped = true;
     this.#byId.clear();

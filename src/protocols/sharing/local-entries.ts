@@ -6,7 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import { defaultFeedLimits } from '../../crdt/feeds/limits.ts';
-import type { SharedEntries, Standing } from './shared-entries.ts';
+import type { Liveness, SharedEntries } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 
 export interface LocalEntriesOptions {
@@ -69,7 +69,7 @@ export class LocalEntries extends ViewedEntries implements SharedEntries {
     return node === this.self ? this.#zone : undefined;
   }
 
-  standing(node: NodeId): Standing {
+  livenessOf(node: NodeId): Liveness {
     return node === this.self ? 'live' : 'unknown';
   }
 }

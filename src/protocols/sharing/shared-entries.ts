@@ -23,7 +23,7 @@ export type EntriesListener = (key: string) => void;
  * - `gone`: left, was removed, or its process has exited (its host refuses connections).
  * - `unknown`: never seen, or forgotten.
  */
-export type Standing = 'live' | 'silent' | 'gone' | 'unknown';
+export type Liveness = 'live' | 'silent' | 'gone' | 'unknown';
 
 export interface SharedEntries {
   readonly self: NodeId;
@@ -62,7 +62,7 @@ export interface SharedEntries {
   /** Returns the display name of a node, as `Membership.nameOf` does. */
   nameOf(node: NodeId): string;
   zoneOf(node: NodeId): string | undefined;
-  standing(node: NodeId): Standing;
+  livenessOf(node: NodeId): Liveness;
   /** Reports whether the node replicates the entries of all nodes, not just those of its zone. */
   knowsAll(node: NodeId): boolean;
   /** The number of malformed entries received since the start. */

@@ -10,7 +10,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import { isInScope } from '../sharing/shared-fold.ts';
-import { differences, standingOf, variableName } from './definition.ts';
+import { differences, variableName, winningClaim } from './definition.ts';
 import { agreedHintKey, type DefinitionEntry, definitionKey, readDefinition } from './entries.ts';
 import type { VariablesTools } from './tools.ts';
 import { type AnnouncedVariable, variableKinds } from './variables.ts';
@@ -23,14 +23,14 @@ const maxNamesOfNode = 1_000;
 const maxNamed = 16;
 const maxRuleLength = 4_000;
 
-interface Terms {
+interface Declaration {
   readonly kind: AnnouncedVariable['kind'];
   readonly scope: Scope;
   readonly sync: AnnouncedVariable['sync'];
   readonly rule: string;
 }
 
-interface Said extends DefinitionEntry, Terms {
+interface NodeAnnouncement extends DefinitionEntry, Declaration {
   readonly node: NodeId;
   /** The zone of the variable, if it belongs to a zone other than this node's. */
   readonly zone: string | undefined;
@@ -42,7 +42,7 @@ export type Announcement = Omit<AnnouncedVariable, 'here' | 'obstacle'>;
 export class Announcements {
   readonly #tools: Pick<VariablesTools, 'entries' | 'hlc'>;
   /** Caches parsed entries, because their digests are expensive. */
-  readonly #read = new WeakMap<object, (DefinitionEntry & Terms) | undefined>();
+  readonly #read = new WeakMap<object, (DefinitionEntry & Declaration) | undefined>();
 
   constructor(tools: Pick<VariablesTools, 'entries' | 'hlc'>) {
     this.#tools = tools;
@@ -71,7 +71,7 @@ export class Announcements {
       .map(([zone, group]) => announcement(name, zone, group, isAgreed));
   }
 
-  *#said(name: string): Iterable<Said> {
+  *#said(name: string): Iterable<NodeAnnouncement> {
     const { entries, hlc } = this.#tools;
     for (const [node, entry] of entries.of(definitionKey(name))) {
       const definition = this.#definitionOf(entry);
@@ -83,7 +83,7 @@ export class Announcements {
     }
   }
 
-  #definitionOf(entry: Value): (DefinitionEntry & Terms) | undefined {
+  #definitionOf(entry: Value): (DefinitionEntry & Declaration) | undefined {
     if (typeof entry !== 'object' || entry === null) return undefined;
     if (this.#read.has(entry)) return this.#read.get(entry);
     const read = readDefinition(entry);
@@ -94,10 +94,15 @@ export class Announcements {
   }
 }
 
-function announcement(name: string, zone: string | undefined, group: readonly Said[], isAgreed: boolean): Announcement {
+function announcement(
+  name: string,
+  zone: string | undefined,
+  group: readonly NodeAnnouncement[],
+  isAgreed: boolean,
+): Announcement {
   const versions = [...Map.groupBy(group, (said) => said.version).values()].map((of) => {
-    const stands = standingOf(of);
-    const isAlike = ({ digest }: Said): boolean => digest === stands.digest;
+    const stands = winningClaim(of);
+    const isAlike = ({ digest }: NodeAnnouncement): boolean => digest === stands.digest;
     return { stands, alike: of.filter(isAlike), others: of.filter((said) => !isAlike(said)) };
   });
   versions.sort((a, b) => b.alike.length - a.alike.length || b.stands.version - a.stands.version);
@@ -130,7 +135,7 @@ function announcement(name: string, zone: string | undefined, group: readonly Sa
 }
 
 /** Extracts the common terms. Returns undefined if they are invalid. */
-function termsOf({ kind, scope, sync, rule }: DefinitionEntry['facts']): Terms | undefined {
+function termsOf({ kind, scope, sync, rule }: DefinitionEntry['facts']): Declaration | undefined {
   const known = variableKinds.find((one) => one === kind);
   // A variable with scope 'node' is never announced.
   if (known === undefined || (scope !== 'zone' && scope !== 'cluster')) return undefined;

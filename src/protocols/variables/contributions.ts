@@ -24,7 +24,7 @@ export type Verdict<T> =
       readonly prematureAt?: number;
     };
 
-export interface Said<T> {
+export interface NodeVerdicts<T> {
   /** The verdicts of the other nodes, ordered by node id. */
   readonly others: ReadonlyMap<NodeId, Verdict<T>>;
   readonly self: NodeId;
@@ -42,7 +42,7 @@ export interface Reading<T> {
   readonly premature: { readonly node: NodeId; readonly at: number } | undefined;
 }
 
-export function readContributions<T>({ others, self, own, baseline }: Said<T>): Reading<T> {
+export function readContributions<T>({ others, self, own, baseline }: NodeVerdicts<T>): Reading<T> {
   const counted: Contribution<T>[] = [];
   const ignored: { readonly node: NodeId; readonly reason: string }[] = [];
   const held: Held<T>[] = [];

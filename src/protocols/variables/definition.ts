@@ -151,7 +151,7 @@ export interface Claim {
  * Returns the earliest claim of the definition that most nodes have. Ties go to the earliest definition.
  * `said` must be non-empty and of one version.
  */
-export function standingOf<C extends Claim>(said: readonly C[]): C {
+export function winningClaim<C extends Claim>(said: readonly C[]): C {
   const groups = [...Map.groupBy(said, ({ digest }) => digest).values()].map((alike) => ({
     count: alike.length,
     first: alike.reduce((first, one) => (isEarlier(one, first) ? one : first)),

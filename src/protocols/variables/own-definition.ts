@@ -3,7 +3,7 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { SharedFold } from '../sharing/shared-fold.ts';
-import { type Claim, type Definition, definitionConflict, standingOf } from './definition.ts';
+import { type Claim, type Definition, definitionConflict, winningClaim } from './definition.ts';
 import { type DefinitionEntry, definitionKey, readDefinition, writeDefinition } from './entries.ts';
 import type { VariablesTools } from './tools.ts';
 
@@ -94,8 +94,8 @@ export class OwnDefinition<T> {
     if (at !== undefined) claims.push({ version, digest, facts, at, node: entries.self });
     const [first] = claims;
     if (first === undefined) return undefined;
-    const standing = standingOf(claims);
-    if (standing.digest === digest) return undefined;
-    return definitionConflict(this.#definition, { node: standing.node, name: entries.nameOf(standing.node) }, standing);
+    const winner = winningClaim(claims);
+    if (winner.digest === digest) return undefined;
+    return definitionConflict(this.#definition, { node: winner.node, name: entries.nameOf(winner.node) }, winner);
   }
 }

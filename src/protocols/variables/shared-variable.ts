@@ -4,8 +4,8 @@ import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { Value } from '../../base/value.ts';
-import { Audience } from './affected/audience.ts';
-import type { News } from './affected/notice-queue.ts';
+import { AffectedNotifier } from './affected/affected-notifier.ts';
+import type { ValueChange } from './affected/notice-queue.ts';
 import type { AgreedValue } from './decision.ts';
 import type { Definition } from './definition.ts';
 import { isPerformance } from './entries.ts';
@@ -34,10 +34,10 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   readonly #onDispose: () => void;
   readonly #ownDefinition: OwnDefinition<T>;
   readonly #agreement: SharedAgreement<T> | undefined;
-  readonly #audience: Audience | undefined;
+  readonly #audience: AffectedNotifier | undefined;
   #conflictToldAt = Number.NEGATIVE_INFINITY;
 
-  /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `Audience` throw, and leaves nothing running. */
+  /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `AffectedNotifier` throw, and leaves nothing running. */
   constructor(definition: Definition<T>, tools: VariablesTools, onDispose: () => void) {
     super(definition, tools);
     this.name = definition.name;
@@ -169,17 +169,17 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     };
   }
 
-  #news(): News {
+  #news(): ValueChange {
     const isAgreed = this.decision.source === 'agreed';
     const at = isAgreed ? this.#agreement?.agreed?.at : undefined;
     return { value: this.value as Value, agreed: isAgreed, ...(at === undefined ? {} : { at }) };
   }
 
-  #openAudience(): Audience | undefined {
+  #openAudience(): AffectedNotifier | undefined {
     const { affects } = this.definition;
     const { audience } = this.#tools;
     if (affects === undefined || audience === undefined) return undefined;
-    return new Audience(audience, {
+    return new AffectedNotifier(audience, {
       name: this.name,
       affects,
       definers: () => this.#ownDefinition.definers(),
@@ -211,7 +211,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     const at = hlc.now();
     const { version } = await this.#agreement.propose(value, at, ifVersion, { signal, timeoutMs });
     const left = Math.max(1, timeoutMs - (clock.now() - began));
-    const news: News = { value: value as Value, agreed: true, at };
+    const news: ValueChange = { value: value as Value, agreed: true, at };
     const told = await this.#audience?.notifyAndWait(news, { signal, timeoutMs: left });
     const { acknowledged, unacknowledged } = told ?? { acknowledged: [], unacknowledged: [] };
     return { value, version, acknowledged, unacknowledged };

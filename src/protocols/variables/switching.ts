@@ -20,13 +20,13 @@ export interface Held<T> {
   readonly since: number;
 }
 
-export interface SwitchingTerms<T> {
+export interface SwitchingConfig<T> {
   readonly threshold: number;
   readonly cooldownMs: number;
   readonly keyOf: KeyOf<T>;
 }
 
-export interface Situation<T> {
+export interface ChoiceScores<T> {
   /** The total merit of each choice by key, and the highest of them. */
   readonly scores: ReadonlyMap<string | number | boolean, Score<T>>;
   readonly best: Score<T>;
@@ -48,22 +48,22 @@ export interface Shown<T> {
   readonly againInMs: number | undefined;
 }
 
-export function decideShown<T>(terms: SwitchingTerms<T>, situation: Situation<T>): Shown<T> {
-  const { said, contributes } = situation;
+export function decideShown<T>(config: SwitchingConfig<T>, scored: ChoiceScores<T>): Shown<T> {
+  const { said, contributes } = scored;
   const isPlausible = ({ value }: Held<T>): boolean =>
-    (situation.scores.get(terms.keyOf(value))?.score ?? 0) * (1 + terms.threshold) >= situation.best.score;
-  const restMs = ({ since }: Held<T>): number => stampToMs(since) + terms.cooldownMs - situation.wallNowMs;
+    (scored.scores.get(config.keyOf(value))?.score ?? 0) * (1 + config.threshold) >= scored.best.score;
+  const restMs = ({ since }: Held<T>): number => stampToMs(since) + config.cooldownMs - scored.wallNowMs;
   const isWritten = (held: Held<T>): boolean =>
-    said.some((one) => one.since === held.since && terms.keyOf(one.value) === terms.keyOf(held.value));
+    said.some((one) => one.since === held.since && config.keyOf(one.value) === config.keyOf(held.value));
   // A node that does not contribute cannot publish its held choice, so it keeps only one that others have published.
-  const mine = situation.mine !== undefined && (contributes || isWritten(situation.mine)) ? situation.mine : undefined;
+  const mine = scored.mine !== undefined && (contributes || isWritten(scored.mine)) ? scored.mine : undefined;
   const keep = (held: Held<T>): Shown<T> => {
     const rest = isPlausible(held) ? undefined : restMs(held);
     return { held, write: contributes && !isWritten(held), againInMs: rest };
   };
 
   const isLater = (a: Held<T>, b: Held<T>): boolean =>
-    a.since > b.since || (a.since === b.since && terms.keyOf(a.value) > terms.keyOf(b.value));
+    a.since > b.since || (a.since === b.since && config.keyOf(a.value) > config.keyOf(b.value));
   const latest = (helds: readonly Held<T>[]): Held<T> | undefined =>
     helds.reduce<Held<T> | undefined>(
       (last, held) => (last === undefined || isLater(held, last) ? held : last),
@@ -78,9 +78,9 @@ export function decideShown<T>(terms: SwitchingTerms<T>, situation: Situation<T>
   }
   if (newer !== undefined) return keep(newer);
   if (mine !== undefined && (isPlausible(mine) || restMs(mine) > 0)) return keep(mine);
-  const since = contributes ? situation.stamp() : 0;
+  const since = contributes ? scored.stamp() : 0;
   return {
-    held: { value: situation.best.value, since },
+    held: { value: scored.best.value, since },
     write: contributes,
     againInMs: undefined,
   };

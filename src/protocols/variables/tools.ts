@@ -4,7 +4,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
-import type { AudienceTools } from './affected/audience.ts';
+import type { AffectedNotifierTools } from './affected/affected-notifier.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
 
 export interface VariablesTools {
@@ -13,7 +13,7 @@ export interface VariablesTools {
   readonly hlc: HybridClock;
   readonly clock: Clock;
   /** If undefined, no agents are notified. */
-  readonly audience: AudienceTools | undefined;
+  readonly audience: AffectedNotifierTools | undefined;
   /** If undefined, `coordinate` and writes to strong variables fail. */
   readonly agreements: MapAgreements | undefined;
   /** Logs errors that have no caller to be thrown to. */

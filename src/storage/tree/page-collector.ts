@@ -11,7 +11,7 @@ import type { Page } from './page.ts';
 import { PageCache } from './page-cache.ts';
 import { PageScrub } from './page-scrub.ts';
 import type { RowTree } from './row-tree.ts';
-import { checkedPage, holds, type Place, placeOf, readPage } from './stored-pages.ts';
+import { checkedPage, holds, type PagePosition, positionOf, readPage } from './stored-pages.ts';
 
 /** Returns all roots that are still needed. Each must be whole in the store. Undefined pauses the collector. */
 export type KeptRoots = () => Iterable<Hash | undefined> | undefined;
@@ -95,11 +95,11 @@ export class PageCollector {
   scrub(): number {
     const roots = this.#roots();
     if (roots === undefined) return pausedMs;
-    return this.#scrub.step((place) => {
-      if (this.#diedAt.has(place.hash) || holds(this.#tree.top, place, this.#read)) return false;
-      const holder = this.#holder(place, roots);
-      if (holder === undefined) this.#tree.store.delete(place.hash);
-      else this.#onDead(place.hash, this.#now, holder);
+    return this.#scrub.step((position) => {
+      if (this.#diedAt.has(position.hash) || holds(this.#tree.top, position, this.#read)) return false;
+      const holder = this.#holder(position, roots);
+      if (holder === undefined) this.#tree.store.delete(position.hash);
+      else this.#onDead(position.hash, this.#now, holder);
       return holder === undefined;
     });
   }
@@ -139,8 +139,8 @@ export class PageCollector {
 
   readonly #read = (hash: Hash): Page | undefined => this.#branches.load(hash, () => readPage(this.#tree.store, hash));
 
-  #holder(place: Place, roots: readonly Hash[]): Hash | undefined {
-    return roots.find((root) => holds(root, place, this.#read));
+  #holder(position: PagePosition, roots: readonly Hash[]): Hash | undefined {
+    return roots.find((root) => holds(root, position, this.#read));
   }
 
   /** Deletes a page, or lets it wait for another root. Returns the work done. */
@@ -150,7 +150,7 @@ export class PageCollector {
     const { store } = this.#tree;
     const older = roots.filter((root) => this.#dateOf(root) <= diedAt);
     const page = older.length > 0 ? checkedPage(hash, store.get(hash)) : undefined;
-    const holder = page && this.#holder(placeOf(hash, page), older);
+    const holder = page && this.#holder(positionOf(hash, page), older);
     if (holder !== undefined) this.#wait(hash, holder);
     else {
       this.#diedAt.delete(hash);

@@ -6,7 +6,7 @@ import type { Hash } from '../chunk-store.ts';
 import { type Child, childIndex, isLeaf, type Page } from './page.ts';
 import { defaultPageBytes } from './page-edits.ts';
 import type { RowTree } from './row-tree.ts';
-import { checkedPage, type Place, placeOf, readPage, readPageBytes } from './stored-pages.ts';
+import { checkedPage, type PagePosition, positionOf, readPage, readPageBytes } from './stored-pages.ts';
 
 const pagesPerStep = 16;
 /** Where much of a store is garbage, the sweep must outrun the writes. */
@@ -24,7 +24,7 @@ type Stage =
   | { readonly kind: 'rest'; readonly left: number };
 
 /** Returns true if it has deleted the page. */
-type Judge = (place: Place) => boolean;
+type DeleteIfUnused = (position: PagePosition) => boolean;
 
 export class PageScrub {
   readonly #tree: RowTree;
@@ -44,11 +44,11 @@ export class PageScrub {
     this.#isDue = true;
   }
 
-  /** Calls `judge` for the sound pages that it sweeps. Returns the milliseconds until the next step. */
-  step(judge: Judge): number {
+  /** Calls `deleteIfUnused` for the sound pages that it sweeps. Returns the milliseconds until the next step. */
+  step(deleteIfUnused: DeleteIfUnused): number {
     const stage = this.#stage;
     if (stage.kind === 'sweep') {
-      for (let steps = 1; this.#stage.kind === 'sweep' && this.#sweep(this.#stage.after, judge); steps++) {
+      for (let steps = 1; this.#stage.kind === 'sweep' && this.#sweep(this.#stage.after, deleteIfUnused); steps++) {
         if (steps === maxStepsAtOnce) return 0;
       }
     } else if (stage.kind === 'walk') this.#walk(stage.from);
@@ -72,13 +72,13 @@ export class PageScrub {
   }
 
   /** Returns true if it found much garbage. */
-  #sweep(after: string, judge: Judge): boolean {
+  #sweep(after: string, deleteIfUnused: DeleteIfUnused): boolean {
     let deleted = 0;
     const { store } = this.#tree;
     const names = store.names(after, pagesPerStep);
     for (const name of names.filter((one) => /^[0-9a-f]{64}$/.test(one))) {
       const page = checkedPage(name, store.get(name));
-      if (page !== undefined) deleted += Number(judge(placeOf(name, page)));
+      if (page !== undefined) deleted += Number(deleteIfUnused(positionOf(name, page)));
       else if (this.#suspects.length < maxSuspects) this.#suspects.push(name);
     }
     const last = names[pagesPerStep - 1];

@@ -45,23 +45,31 @@ export function* pagesOf(store: PageSource, root: Hash | undefined): Generator<[
 }
 
 /** Where a page stands in any tree that has it. */
-export interface Place {
+export interface PagePosition {
   readonly hash: Hash;
   readonly level: number;
   /** Any key that leads to the page. Its own keys do. */
   readonly key: string;
 }
 
-export const placeOf = (hash: Hash, page: Page): Place => ({ hash, level: page.level, key: page.keys[0] as string });
+export const positionOf = (hash: Hash, page: Page): PagePosition => ({
+  hash,
+  level: page.level,
+  key: page.keys[0] as string,
+});
 
 /** Reports whether the tree under `root` has this page. A branch that `read` does not find holds nothing. */
-export function holds(root: Child | undefined, place: Place, read: (hash: Hash) => Page | undefined): boolean {
+export function holds(
+  root: Child | undefined,
+  position: PagePosition,
+  read: (hash: Hash) => Page | undefined,
+): boolean {
   let child = root;
-  while (child !== undefined && child !== place.hash) {
+  while (child !== undefined && child !== position.hash) {
     const page = typeof child === 'string' ? read(child) : child;
-    if (page === undefined || isLeaf(page) || page.level <= place.level) return false;
-    child = page.children[childIndex(page, place.key)];
-    if (page.level === place.level + 1) break;
+    if (page === undefined || isLeaf(page) || page.level <= position.level) return false;
+    child = page.children[childIndex(page, position.key)];
+    if (page.level === position.level + 1) break;
   }
-  return child === place.hash;
+  return child === position.hash;
 }

@@ -10,7 +10,7 @@
 import { type ChunkStore, type Hash, hashOf } from '../chunk-store.ts';
 import { decodePage, isLeaf, type Page } from './page.ts';
 import { PageCache } from './page-cache.ts';
-import { checkedPage, holds, type Place } from './stored-pages.ts';
+import { checkedPage, holds, type PagePosition } from './stored-pages.ts';
 
 export interface CopyOptions {
   /** Roots that are whole in the store. */
@@ -19,7 +19,7 @@ export interface CopyOptions {
   readonly verify?: boolean;
 }
 
-interface Task extends Place {
+interface Task extends PagePosition {
   readonly parent: Task | undefined;
   /** How many of its children are not finished. */
   open: number;
@@ -156,9 +156,9 @@ export class TreeCopier {
     return checkedPage(hash, bytes);
   }
 
-  #isInWhole(place: Place): boolean {
+  #isInWhole(position: PagePosition): boolean {
     return this.#whole.some((root) =>
-      holds(root, place, (hash) => this.#wholeBranches.load(hash, () => this.#read(hash))),
+      holds(root, position, (hash) => this.#wholeBranches.load(hash, () => this.#read(hash))),
     );
   }
 

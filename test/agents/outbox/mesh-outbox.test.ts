@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { KeptMessages } from '../../../src/agents/outbox/kept-messages.ts';
 import { MeshOutbox } from '../../../src/agents/outbox/mesh-outbox.ts';
+import { OutboxStore } from '../../../src/agents/outbox/outbox-store.ts';
 import { createMesh } from '../../../src/index.ts';
 import { OrderedTasks } from '../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../src/protocols/coordination/primitives/tasks/reducer.ts';
@@ -99,14 +99,14 @@ it.each([[[]], [['backup']]])('waits for an open breaker, and sends nothing to i
 it('has stored none of the messages that it refuses when it is full', async () => {
   const tools = new SharedOrder([new TasksReducer()]).node();
   const tasks = new OrderedTasks(tools).tasks<string>('outbox');
-  const kept = new KeptMessages<string>({
+  const kept = new OutboxStore<string>({
     tools,
     tasks,
     owner: tools.self,
     isItem: () => true,
     outline: () => '',
     mayBeOpen: () => false,
-    onKept: () => undefined,
+    onStored: () => undefined,
     settled: async () => undefined,
   });
   const repeat = tools.client.repeat.bind(tools.client);

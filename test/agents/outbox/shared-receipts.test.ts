@@ -14,7 +14,7 @@ import {
   ticketText,
 } from '../../../src/protocols/messaging/receipts.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
-import type { Standing } from '../../../src/protocols/sharing/shared-entries.ts';
+import type { Liveness } from '../../../src/protocols/sharing/shared-entries.ts';
 
 const [self, other, till] = ['office', 'other', 'till'] as [NodeId, NodeId, NodeId];
 const rethrow = (error: unknown): void => {
@@ -23,15 +23,15 @@ const rethrow = (error: unknown): void => {
 
 /** The entries of one node, that sees what others are said to have written. */
 class Seen extends LocalEntries {
-  standings: Standing = 'live';
+  liveness: Liveness = 'live';
   constructor() {
     super({ self, zone: 'z', nameOf: String, onError: rethrow });
   }
   say(author: NodeId, key: string, value: Value): void {
     this.apply([{ author, key, value }]);
   }
-  override standing(): Standing {
-    return this.standings;
+  override livenessOf(): Liveness {
+    return this.liveness;
   }
 }
 
@@ -90,7 +90,7 @@ test('other nodes are believed only where the sender names them', () => {
   expect(receipts.find(message([1, 1]))).toBeUndefined();
   expect(receipts.find(message([1, 1], { former: [other] }))).toEqual({ value: undefined });
   expect(receipts.find(message([10, 1], { former: [other] }))).toBeUndefined();
-  entries.standings = 'silent';
+  entries.liveness = 'silent';
   const unknown = { error: { code: 'UNKNOWN_OUTCOME', data: { reason: 'moved' } } };
   expect(receipts.find(message([10, 1], { former: [other] }))).toMatchObject(unknown);
 });

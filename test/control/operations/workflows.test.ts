@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { exitCodes } from '../../../src/cli/exit-codes.ts';
 import { runCli } from '../../../src/cli/program.ts';
-import { readHeld } from '../../../src/control/overview/agreed.ts';
+import { readHeld } from '../../../src/control/overview/agreed-state.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { type RuntimeFolder, runtimeFolder } from '../../cli/runtime-folder.ts';
 

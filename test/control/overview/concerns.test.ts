@@ -1,7 +1,7 @@
 /** What people are told first, and the commands that they may copy. */
 import { expect, it } from 'vitest';
 import { fail, ok, warn } from '../../../src/base/reporting/finding.ts';
-import { act } from '../../../src/control/overview/acts.ts';
+import { act } from '../../../src/control/overview/actions.ts';
 import { concernsOf } from '../../../src/control/overview/concerns.ts';
 import { headlineOf } from '../../../src/control/overview/headline.ts';
 import type { Concern, Hold, MemberRow } from '../../../src/control/overview/overview.ts';
@@ -75,7 +75,7 @@ it('reports a stuck run behind many questions, and the runs that wait for one wo
   const run = { workflow: 'release', node: undefined, steps: 1, startedAt: 1, endedAt: undefined, waitsFor: [] };
   const many = (state: string, more = {}) =>
     Array.from({ length: 30 }, (_, at) => ({ ...run, id: `${state}-${at}`, state, ...more }));
-  const waitsFor = [{ kind: 'approval', name: 'publish', since: 7, question: undefined }];
+  const waitsFor = [{ id: 'q1-ab', kind: 'approval', name: 'publish', since: 7, question: undefined }];
   const runs = [
     ...many('running', { waitsFor }),
     ...many('waiting'),

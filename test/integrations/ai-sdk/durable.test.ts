@@ -17,7 +17,7 @@ import * as z from 'zod';
 import { durable, durableCalls, meshTools, stepOf } from '../../../src/ai-sdk.ts';
 import { decodeLarge, encodeLarge } from '../../../src/base/encoding/codec.ts';
 import { QuorateError, type WorkflowRun } from '../../../src/index.ts';
-import { pack, unpack } from '../../../src/integrations/ai-sdk/stored.ts';
+import { pack, unpack } from '../../../src/integrations/ai-sdk/steps.ts';
 import { newMesh, replayed } from './replayed.ts';
 import { type Answer, calls, outputsIn, partsOf, says, scripted } from './scripted.ts';
 

@@ -16,7 +16,7 @@ import { describe, expect, it, vi } from 'vitest';
 import * as z from 'zod';
 import { durable, durableCalls } from '../../../src/ai-sdk.ts';
 import { type Flow, QuorateError, type WorkflowRun } from '../../../src/index.ts';
-import { pack } from '../../../src/integrations/ai-sdk/stored.ts';
+import { pack } from '../../../src/integrations/ai-sdk/steps.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { newMesh, replayed } from './replayed.ts';
 import { calls, partsOf, says, scripted } from './scripted.ts';

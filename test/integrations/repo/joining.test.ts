@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { joiningAfter } from '../../../src/integrations/repo/joining.ts';
+import { joiningAfter } from '../../../src/integrations/repo/join-settings.ts';
 
 let folder: string;
 let networkKeyFile: string;

@@ -7,9 +7,8 @@ import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { overlap, parsePatterns } from '../../../src/base/checks/path-patterns.ts';
 import { type System, systemOf } from '../../../src/base/system.ts';
-import { Checkout } from '../../../src/integrations/sessions/checkout.ts';
+import { Checkout, namesOfTyped } from '../../../src/integrations/sessions/checkout.ts';
 import { type Disk, ownDisk } from '../../../src/integrations/sessions/disk.ts';
-import { namesOfTyped } from '../../../src/integrations/sessions/typed-paths.ts';
 import { runs, seeds } from '../../simulation/seeds.ts';
 
 /** Paths below the home folder. `app/trees/fix` is a worktree, `app/vendor/lib` a submodule. */

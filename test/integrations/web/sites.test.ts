@@ -4,7 +4,7 @@ import type { NodeHealth } from '../../../src/admin.ts';
 import { unready } from '../../../src/base/reporting/finding.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
-import { place, type Site, serveSites } from '../../../src/integrations/web/sites.ts';
+import { listenAddress, type Site, serveSites } from '../../../src/integrations/web/sites.ts';
 
 let servers: readonly WebServer[] = [];
 afterEach(async () => {
@@ -64,5 +64,5 @@ it.each([
   ['node-1:80', { host: 'node-1', port: 80 }],
   ['http://x', 'http://x'],
 ])('reads %s', (typed, meant) => {
-  expect(place.parse(typed)).toEqual(meant);
+  expect(listenAddress.parse(typed)).toEqual(meant);
 });

@@ -3,7 +3,7 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { AlertCalls } from '../../../src/protocols/infrastructure/monitor/alert-calls.ts';
-import type { News } from '../../../src/protocols/variables/affected/notice-queue.ts';
+import type { ValueChange } from '../../../src/protocols/variables/affected/notice-queue.ts';
 import { NoticeSender } from '../../../src/protocols/variables/affected/notice-sender.ts';
 
 /** An agent that refuses the first message for good; `onRefused` runs while the failure is reported. */
@@ -33,7 +33,7 @@ test('an alert that is raised while the failure of another is reported is sent o
 
 test('a notice that was given up is not taken for acknowledged when another is waited for meanwhile', async () => {
   const settled: (string | undefined)[] = [];
-  const news = (value: number): News => ({ value, agreed: false });
+  const news = (value: number): ValueChange => ({ value, agreed: false });
   const { world, tools } = refusing(() => sender.wait(news(2), (reason) => settled.push(reason)));
   const target = { variable: 'v', agent: 'a', method: 'variableChanged', present: () => undefined };
   const sender = new NoticeSender({ ...tools, stamp: () => 0 }, target);

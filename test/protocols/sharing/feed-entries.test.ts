@@ -145,16 +145,16 @@ describe('FeedEntries', () => {
     const { entries, membership, there, here } = sides();
     const accusation = (evidence: 'connection-reset' | 'missed-probes') =>
       ({ accuser: here.self, accused: there.self, incarnation: 0, evidence, at: 0, detail: '' }) as const;
-    expect(entries.standing(there.self)).toBe('live');
+    expect(entries.livenessOf(there.self)).toBe('live');
     membership.become(there.self, 'unreachable');
-    expect(entries.standing(there.self)).toBe('silent');
+    expect(entries.livenessOf(there.self)).toBe('silent');
     membership.standing = [accusation('connection-reset'), accusation('missed-probes')];
-    expect(entries.standing(there.self)).toBe('silent');
+    expect(entries.livenessOf(there.self)).toBe('silent');
     membership.standing = [accusation('connection-reset')];
-    expect(entries.standing(there.self)).toBe('gone');
+    expect(entries.livenessOf(there.self)).toBe('gone');
     membership.become(there.self, 'left');
-    expect(entries.standing(there.self)).toBe('gone');
-    expect(entries.standing(storeOf('nobody').self)).toBe('unknown');
+    expect(entries.livenessOf(there.self)).toBe('gone');
+    expect(entries.livenessOf(storeOf('nobody').self)).toBe('unknown');
   });
 
   it('names the live nodes, and tells when they change, until it is stopped', () => {

@@ -64,6 +64,6 @@ describe('LocalEntries', () => {
     const { entries } = entriesOf();
     expect(entries.nodes()).toEqual(['me']);
     expect([entries.zoneOf('me' as NodeId), entries.zoneOf('you' as NodeId)]).toEqual(['eu', undefined]);
-    expect([entries.standing('me' as NodeId), entries.standing('you' as NodeId)]).toEqual(['live', 'unknown']);
+    expect([entries.livenessOf('me' as NodeId), entries.livenessOf('you' as NodeId)]).toEqual(['live', 'unknown']);
   });
 });

@@ -8,7 +8,7 @@ import {
   differences,
   digestOf,
   isEarlier,
-  standingOf,
+  winningClaim,
 } from '../../../src/protocols/variables/definition.ts';
 import { numbers } from '../../../src/protocols/variables/kinds/number.ts';
 import type { NumberOptions } from '../../../src/protocols/variables/variable-options.ts';
@@ -76,12 +76,12 @@ describe('definitions', () => {
     fc.assert(
       fc.property(fc.array(claim, { minLength: 1, maxLength: 8 }), (claims) => {
         const said = claims.map((one, index) => ({ ...one, node: `node-${index}` as NodeId }));
-        const { digest } = standingOf(said);
-        expect(standingOf(said.toReversed()).digest).toBe(digest);
+        const { digest } = winningClaim(said);
+        expect(winningClaim(said.toReversed()).digest).toBe(digest);
         const countOf = (of: string): number => said.filter((one) => one.digest === of).length;
         for (const other of ['a', 'b', 'c']) expect(countOf(digest)).toBeGreaterThanOrEqual(countOf(other));
         const liar = { at: 0, digest: 'mine', node: 'liar' as NodeId };
-        if (countOf(digest) > 1) expect(standingOf([...said, liar]).digest).toBe(digest);
+        if (countOf(digest) > 1) expect(winningClaim([...said, liar]).digest).toBe(digest);
       }),
     );
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decideShown, type Held, type Situation } from '../../../src/protocols/variables/switching.ts';
+import { type ChoiceScores, decideShown, type Held } from '../../../src/protocols/variables/switching.ts';
 
 /** Stamps of whole milliseconds. */
 const ms = (at: number): number => at * 2048;
@@ -7,9 +7,9 @@ const held = (value: string, atMs: number): Held<string> => ({ value, since: ms(
 
 function decide(
   terms: { threshold?: number; cooldownMs?: number },
-  situation: Partial<Situation<string>> & { readonly votes: Record<string, number> },
+  scored: Partial<ChoiceScores<string>> & { readonly votes: Record<string, number> },
 ) {
-  const scores = new Map(Object.entries(situation.votes).map(([value, score]) => [value, { value, score }]));
+  const scores = new Map(Object.entries(scored.votes).map(([value, score]) => [value, { value, score }]));
   const best = [...scores.values()].reduce((most, one) => (one.score > most.score ? one : most));
   const { threshold = 0, cooldownMs = 0 } = terms;
   return decideShown(
@@ -22,7 +22,7 @@ function decide(
       contributes: true,
       wallNowMs: 1_000,
       stamp: () => ms(1_000),
-      ...situation,
+      ...scored,
     },
   );
 }
@@ -48,9 +48,9 @@ describe('which choice is shown', () => {
 
   it('stays for the cooldown, and says when to look again', () => {
     const mine = held('a', 900);
-    const situation = { votes: { a: 0, b: 2 }, mine, said: [mine] };
-    expect(decide({ cooldownMs: 300 }, situation)).toEqual({ held: mine, write: false, againInMs: 200 });
-    expect(decide({ cooldownMs: 100 }, situation).held).toEqual(held('b', 1_000));
+    const scored = { votes: { a: 0, b: 2 }, mine, said: [mine] };
+    expect(decide({ cooldownMs: 300 }, scored)).toEqual({ held: mine, write: false, againInMs: 200 });
+    expect(decide({ cooldownMs: 100 }, scored).held).toEqual(held('b', 1_000));
   });
 
   it('takes over a later switch of another, if it is plausible', () => {

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { type Clock, type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
-import type { SharedEntries, Standing } from '../../../src/protocols/sharing/shared-entries.ts';
+import type { Liveness, SharedEntries } from '../../../src/protocols/sharing/shared-entries.ts';
 import { ViewedEntries } from '../../../src/protocols/sharing/shared-entries.ts';
 
 export interface SharedWorldOptions extends SimulatedWorldOptions {
@@ -102,10 +102,10 @@ export class SharedWorld {
     return minMs + this.time.rng.float() * (maxMs - minMs);
   }
 
-  #judgeLater(node: SharedNode, afterMs: number, standing: Standing): void {
+  #judgeLater(node: SharedNode, afterMs: number, liveness: Liveness): void {
     for (const other of this.nodes) {
       if (other === node) continue;
-      this.time.clock.after(afterMs + (afterMs > 0 ? this.delay() : 0), () => other.judge(node.self, standing));
+      this.time.clock.after(afterMs + (afterMs > 0 ? this.delay() : 0), () => other.judge(node.self, liveness));
     }
   }
 }
@@ -121,7 +121,7 @@ export class SharedNode extends ViewedEntries implements SharedEntries {
   readonly written = new Map<string, Value>();
   readonly #world: SharedWorld;
   readonly #nodeListeners = new Set<() => void>();
-  readonly #judged = new Map<NodeId, Standing>();
+  readonly #judged = new Map<NodeId, Liveness>();
   /** When the last thing sent to each node arrives: a feed never overtakes itself. */
   readonly #arrivesAt = new Map<NodeId, number>();
 
@@ -173,10 +173,10 @@ export class SharedNode extends ViewedEntries implements SharedEntries {
     this.take(other.self, [...other.written, ...deleted.map((key) => [key, undefined] as const)]);
   }
 
-  judge(node: NodeId, standing: Standing): void {
-    if (!this.alive || this.standing(node) === standing) return;
-    this.#judged.set(node, standing);
-    if (standing === 'live') this.show(node);
+  judge(node: NodeId, liveness: Liveness): void {
+    if (!this.alive || this.livenessOf(node) === liveness) return;
+    this.#judged.set(node, liveness);
+    if (liveness === 'live') this.show(node);
     else this.hide(node);
     this.nodesChanged();
   }
@@ -190,7 +190,7 @@ export class SharedNode extends ViewedEntries implements SharedEntries {
   }
 
   nodes(): readonly NodeId[] {
-    return this.#world.nodes.map(({ self }) => self).filter((id) => this.standing(id) === 'live');
+    return this.#world.nodes.map(({ self }) => self).filter((id) => this.livenessOf(id) === 'live');
   }
 
   onNodes(listener: () => void): () => void {
@@ -206,7 +206,7 @@ export class SharedNode extends ViewedEntries implements SharedEntries {
     return this.#world.nodes.find(({ self }) => self === node)?.zone;
   }
 
-  standing(node: NodeId): Standing {
+  livenessOf(node: NodeId): Liveness {
     if (node === this.self) return 'live';
     const judged = this.#judged.get(node);
     if (judged !== undefined) return judged;

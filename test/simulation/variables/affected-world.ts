@@ -16,10 +16,10 @@ import type { Registry } from '../../../src/protocols/registry/registry.ts';
 import { WatchCursor } from '../../../src/protocols/registry/watch.ts';
 import {
   type Acknowledgements,
-  Audience,
-  type AudienceTools,
-} from '../../../src/protocols/variables/affected/audience.ts';
-import type { News } from '../../../src/protocols/variables/affected/notice-queue.ts';
+  AffectedNotifier,
+  type AffectedNotifierTools,
+} from '../../../src/protocols/variables/affected/affected-notifier.ts';
+import type { ValueChange } from '../../../src/protocols/variables/affected/notice-queue.ts';
 import type { VariableNotice } from '../../../src/protocols/variables/variables.ts';
 import { makeRecord } from '../../protocols/messaging/harness.ts';
 import { type SharedNode, SharedWorld } from '../sharing/shared-world.ts';
@@ -118,11 +118,11 @@ export class DefiningNode {
   /** Changes of this node's registrations, in order. */
   readonly history: ((other: DefiningNode) => void)[] = [];
   readonly errors: string[] = [];
-  audience: Audience | undefined;
+  audience: AffectedNotifier | undefined;
   shown: { readonly value: number; readonly agreed: boolean } | undefined;
   readonly #world: AffectedWorld;
   readonly #hlc: HybridClock;
-  readonly #tools: AudienceTools;
+  readonly #tools: AffectedNotifierTools;
   readonly #applied = new Map<NodeId, number>();
   readonly #arrivesAt = new Map<NodeId, number>();
   readonly #killed = Promise.withResolvers<undefined>();
@@ -153,7 +153,7 @@ export class DefiningNode {
   define(): void {
     if (this.audience !== undefined) return;
     this.shared.set(`d/${name}`, true);
-    this.audience = new Audience(this.#tools, {
+    this.audience = new AffectedNotifier(this.#tools, {
       name,
       affects: { capabilities: 'llm' },
       definers: () => [...this.shared.of(`d/${name}`).keys()],
@@ -184,7 +184,7 @@ export class DefiningNode {
   }
 
   /** What this node shows: the latest contribution. */
-  #news(): News | undefined {
+  #news(): ValueChange | undefined {
     let latest: { value: number; at: number } | undefined;
     // Of equal stamps that of the greater node.
     for (const [, entry] of [...this.shared.of(`c/${name}`)].sort(([a], [b]) => (a < b ? -1 : 1))) {
@@ -206,7 +206,7 @@ export class DefiningNode {
   }
 
   #takeRegistrations(other: DefiningNode): void {
-    if (this.shared.standing(other.id) !== 'live') {
+    if (this.shared.livenessOf(other.id) !== 'live') {
       this.view.hide(other.id);
       return;
     }

@@ -3,7 +3,7 @@
  * single sender, and nothing waits; what one sender says comes in order; and without faults every change is told.
  */
 import { describe, expect, test } from 'vitest';
-import type { Acknowledgements } from '../../../src/protocols/variables/affected/audience.ts';
+import type { Acknowledgements } from '../../../src/protocols/variables/affected/affected-notifier.ts';
 import { seeds } from '../seeds.ts';
 import { AffectedWorld, type DefiningNode, type Life } from './affected-world.ts';
 

@@ -2,8 +2,10 @@
  * Keeps settings files out of git, because they have the secret. A file is judged where it really lies, which may be in
  * a submodule, or in the user's repository of dotfiles.
  */
+
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join, posix, relative, sep } from 'node:path';
+import { endlessBlock } from '../../../deprecated/repo-settings.ts';
 import { Checkout, realPath } from '../../sessions/checkout.ts';
 import { excludeFile, ignoreRule, isTracked, stagedAddresses, worktrees } from '../../sessions/git.ts';
 import { replace } from '../files.ts';
@@ -11,11 +13,8 @@ import { mentionsUs } from './entries.ts';
 import { callsUs } from './settings-file.ts';
 
 const [begin, end] = ['# quorate repo: these files have a secret', '# quorate repo: end'];
-/** Matches our lines, and those of earlier releases, which have no end. */
-const blocks = new RegExp(
-  `^${begin}\\r?\\n(?:/.*\\r?\\n)*${end}\\r?\\n|^# quorate repo, for [\\w.-]+\\r?\\n(?:/\\.(?:claude/settings\\.local\\.json|codex/(?:hooks\\.json|config\\.toml)|gemini/settings\\.json|cursor/(?:hooks|mcp)\\.json|claude\\.json)\\r?\\n)*`,
-  'gm',
-);
+/** Matches our lines. */
+const blocks = new RegExp(`^${begin}\\r?\\n(?:/.*\\r?\\n)*${end}\\r?\\n|${endlessBlock}`, 'gm');
 
 /** Returns the checkout that a file really lies in, and its path there. */
 function located(file: string): { readonly root: string; readonly path: string } | undefined {
@@ -43,9 +42,11 @@ export function exposure(file: string, hasSecret: boolean, here: string): string
 
 /** Reports whether `git add` would leave the file out. */
 export function isIgnored(file: string): boolean {
-  const place = located(file);
-  if (place === undefined) return true;
-  return !isTracked(place.root, place.path) && ignoreRule(place.root, place.path)?.pattern.startsWith('!') === false;
+  const target = located(file);
+  if (target === undefined) return true;
+  return (
+    !isTracked(target.root, target.path) && ignoreRule(target.root, target.path)?.pattern.startsWith('!') === false
+  );
 }
 
 /** Makes git ignore the files, with their backups and temporary files. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { messageOf } from '../../../base/errors.ts';
 import { systemOf } from '../../../base/system.ts';
 import type { Entry } from '../files.ts';
-import { type Host, hosts, isInstalled, type Place } from '../hosts.ts';
+import { type Host, hosts, isInstalled, type SetupTarget } from '../hosts.ts';
 import { isServer, obstacle, pathOf, stalePaths } from './entries.ts';
 import { exposure, isIgnored } from './ignoring.ts';
 import { callsUs, hasBom, readSettings } from './settings-file.ts';
@@ -50,35 +50,35 @@ function problemOf(find: () => string | undefined): string | undefined {
   }
 }
 
-export function plansFor(place: Place): readonly Plan[] {
+export function plansFor(target: SetupTarget): readonly Plan[] {
   const canRun = systemOf().hasShell || isInstalled('node');
   const noNode = canRun ? undefined : 'The hooks need node on the PATH. Add it, then run this again.';
   return hosts
     .filter((host) => host.isHere())
     .map((host) => {
-      const all = host.entries(place);
+      const all = host.entries(target);
       const [hooks, tools] = [all.filter((entry) => !isServer(entry)), all.filter(isServer)];
       // Our hooks would not know the sessions of another server of that name, and refuse them their own files.
-      const rival = rivalOf(host, tools);
+      const conflict = conflictOf(host, tools);
       return {
         host,
-        hooks: { entries: hooks, problem: rival ?? noNode ?? problemOf(() => hindrance(hooks, place)) },
-        tools: { entries: tools, problem: rival ?? problemOf(() => hindrance(tools, place)) },
+        hooks: { entries: hooks, problem: conflict ?? noNode ?? problemOf(() => hindrance(hooks, target)) },
+        tools: { entries: tools, problem: conflict ?? problemOf(() => hindrance(tools, target)) },
       };
     });
 }
 
-function rivalOf(host: Host, tools: readonly Entry[]): string | undefined {
+function conflictOf(host: Host, tools: readonly Entry[]): string | undefined {
   // A file that cannot be read is reported with the part that needs it.
   const isReadable = (file: string): boolean => problemOf(() => void readSettings(file)) === undefined;
   const taken = tools.find((one) => isReadable(one.file) && obstacle(readSettings(one.file), one) === one.at.join('.'));
-  return taken === undefined ? problemOf(() => host.rival?.()) : different(taken.file, taken.at.join('.'));
+  return taken === undefined ? problemOf(() => host.conflict?.()) : different(taken.file, taken.at.join('.'));
 }
 
 const different = (file: string, key: string): string =>
   `${file} already has a different '${key}'. Remove it, then run this again.`;
 
-function hindrance(entries: readonly Entry[], { root }: Place): string | undefined {
+function hindrance(entries: readonly Entry[], { root }: SetupTarget): string | undefined {
   for (const file of filesOf(entries)) {
     const settings = readSettings(file);
     const key = entries.map((entry) => entry.file === file && obstacle(settings, entry)).find(Boolean);
@@ -90,10 +90,10 @@ function hindrance(entries: readonly Entry[], { root }: Place): string | undefin
 }
 
 /** `again` is the command that sets the checkout up. */
-export function inspect({ host, hooks, tools }: Plan, place: Place, again: string): Inspection {
+export function inspect({ host, hooks, tools }: Plan, target: SetupTarget, again: string): Inspection {
   let switches: ReturnType<NonNullable<Host['switches']>>;
   try {
-    switches = host.switches?.(place, hooks.entries) ?? {};
+    switches = host.switches?.(target, hooks.entries) ?? {};
   } catch (error) {
     // The agent cannot read that file either, so what it does is unknown.
     switches = { hooks: messageOf(error).replace(' is not changed:', ' cannot be checked:') };
@@ -101,7 +101,7 @@ export function inspect({ host, hooks, tools }: Plan, place: Place, again: strin
   const lacking = ({ entries, problem }: Part): string | undefined =>
     problem ?? problemOf(() => outdated(entries, again));
   const [noHooks, noTools] = [lacking(hooks), lacking(tools)];
-  const open = filesOf(tools.entries).find((file) => hasSecret(file, place.endpoint.secret) && !isIgnored(file));
+  const open = filesOf(tools.entries).find((file) => hasSecret(file, target.endpoint.secret) && !isIgnored(file));
   return {
     name: host.name,
     except: host.except,

@@ -95,7 +95,7 @@ function codexHash(event: string, group: unknown): string {
 }
 
 /** Codex merges the user's servers with the project's, and does not start if one has both a command and a URL. */
-export function codexRival(): string | undefined {
+export function codexConflict(): string | undefined {
   const file = join(homeOf('CODEX_HOME', '.codex'), 'config.toml');
   if (valueAt(readSettings(file), 'mcp_servers', 'quorate') === undefined) return undefined;
   return `${file} has a server 'quorate' already. Remove it (codex mcp remove quorate), then run this again.`;

@@ -14,7 +14,7 @@ export interface Empty {
 /** Edits keep every byte that is not part of the value. All functions throw if the text is not valid. */
 export interface Syntax {
   read(text: string): Fields;
-  /** Undoes damage that an earlier release has done. */
+  /** Repairs entries of ours that make the text invalid. */
   mend?(text: string): string;
   /** Adds a value, and any missing containers. A final '' in the path appends to a list. */
   add(text: string, path: readonly string[], value: unknown): { readonly text: string; readonly filled?: Empty };

@@ -1,5 +1,7 @@
 /** TOML. The parser gives the positions for each edit. */
+
 import { type AST, ParseError, parseTOML } from 'toml-eslint-parser';
+import { withoutDoubledTables } from '../../../deprecated/repo-settings.ts';
 import {
   type Fields,
   isObject,
@@ -69,13 +71,8 @@ function withoutLine(text: string, [from, to]: Range): string {
   return rest.endsWith('\n') ? left : left.replace(/\r?\n$/, '');
 }
 
-/** Our table, as earlier releases appended it. */
-const earlierTable =
-  /^\[mcp_servers\.quorate\]\r?\nurl = "http:\/\/127\.0\.0\.1:\d+\/mcp\/codex\?in=.*"\r?\nhttp_headers = .*\r?\n/gm;
-
 export const toml: Syntax = {
-  /** After a rename they appended a second one, and no parser reads that. */
-  mend: (text) => ((text.match(earlierTable)?.length ?? 0) > 1 ? text.replace(earlierTable, '') : text),
+  mend: withoutDoubledTables,
 
   read: (text) => structuredClone(tableOf(programOf(text).body[0].body)),
 

@@ -8,7 +8,7 @@ import type { InfrastructureTools } from '../tools.ts';
 import type { AgentBreakerStatus, BreakerChange, BreakerState, CallVerdict } from './breaker.ts';
 import { CallWindow } from './call-window.ts';
 import { NodeBreaker } from './node-breaker.ts';
-import { type BreakerTerms, keyPart } from './options.ts';
+import { type BreakerConfig, keyPart } from './options.ts';
 import type { Probe } from './probes.ts';
 import { encodeReport, parseReport, type Report, silentReport } from './report.ts';
 import { countOf, ScopeBreaker } from './scope-breaker.ts';
@@ -18,11 +18,11 @@ import { noVote, type Vote, voteCap, voteOf } from './tally.ts';
  * An admitted call. `probe` is set if the call is a probe for the scope or for this node only.
  * `epoch` increases with each closing, so that calls admitted before a closing are not counted after it.
  */
-export type Passage = { readonly probe: Probe | 'node' | undefined; readonly epoch: number };
+export type Admission = { readonly probe: Probe | 'node' | undefined; readonly epoch: number };
 
 export interface AgentBreakerHost {
   readonly tools: InfrastructureTools;
-  readonly options: BreakerTerms;
+  readonly options: BreakerConfig;
   onChange(change: BreakerChange): void;
 }
 
@@ -77,13 +77,13 @@ export class AgentBreaker {
   }
 
   /** Admits a call, or returns undefined to reject it. Costs almost nothing while the breaker is closed. */
-  pass(deadlineAt: number): Passage | undefined {
+  pass(deadlineAt: number): Admission | undefined {
     const { clock } = this.#host.tools;
     if (this.#state !== 'closed' && this.#alarm.at <= clock.now()) this.#refresh();
     if (this.#state === 'closed') return { probe: undefined, epoch: this.#epoch };
     const now = clock.now();
     const wall = clock.wallNow();
-    let probe: Passage['probe'];
+    let probe: Admission['probe'];
     if (this.#scope.state(wall) === 'closed') probe = this.#node.takeProbe(now) ? 'node' : undefined;
     else probe = this.#scope.takeProbe(wall, wall + Math.max(0, deadlineAt - now));
     if (this.#host.options.scope !== 'node') this.#publish(wall);
@@ -101,7 +101,7 @@ export class AgentBreaker {
     return this.#reason;
   }
 
-  ended({ probe, epoch }: Passage, verdict: CallVerdict): void {
+  ended({ probe, epoch }: Admission, verdict: CallVerdict): void {
     if (this.#stopped) return;
     const { clock } = this.#host.tools;
     const now = clock.now();

@@ -6,7 +6,7 @@ import { Instances } from '../../sharing/instances.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { BreakerChange, BreakerOptions, BreakerStatus, CircuitBreaker } from './breaker.ts';
 import { MeshBreaker } from './mesh-breaker.ts';
-import { breakerTerms } from './options.ts';
+import { breakerConfig } from './options.ts';
 
 export class Breakers {
   readonly #tools: InfrastructureTools;
@@ -23,9 +23,9 @@ export class Breakers {
 
   /** Throws `INVALID_ARGUMENT`, `INVALID_CRITERIA`, `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`. */
   circuitBreaker(options: BreakerOptions): CircuitBreaker {
-    const terms = breakerTerms(options);
-    const breaker = this.#breakers.obtain(terms.id, terms, () => {
-      return new MeshBreaker(this.#tools, terms, this.#onChange, () => this.#remove(terms.id));
+    const config = breakerConfig(options);
+    const breaker = this.#breakers.obtain(config.id, config, () => {
+      return new MeshBreaker(this.#tools, config, this.#onChange, () => this.#remove(config.id));
     });
     this.#index();
     return breaker;

@@ -11,7 +11,7 @@ import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../me
 import { rejected } from '../../messaging/outcome.ts';
 import { type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
-import { AgentBreaker, type AgentBreakerHost, type Passage } from './agent-breaker.ts';
+import { type Admission, AgentBreaker, type AgentBreakerHost } from './agent-breaker.ts';
 import type {
   BreakerCall,
   BreakerChange,
@@ -20,7 +20,7 @@ import type {
   CallVerdict,
   CircuitBreaker,
 } from './breaker.ts';
-import type { BreakerTerms } from './options.ts';
+import type { BreakerConfig } from './options.ts';
 
 /** The maximum number of agents that one breaker tracks. Idle agents are evicted first. */
 const maxAgents = 10_000;
@@ -42,18 +42,18 @@ export class MeshBreaker implements CircuitBreaker {
 
   constructor(
     tools: InfrastructureTools,
-    terms: BreakerTerms,
+    config: BreakerConfig,
     onChange: (change: BreakerChange) => void,
     onDispose: () => void,
   ) {
-    this.id = terms.id;
-    this.agents = protectedAgents(terms.agent);
+    this.id = config.id;
+    this.agents = protectedAgents(config.agent);
     this.#onDispose = onDispose;
-    this.#emitter = new Emitter((error) => tools.onError(error, `listener of breaker '${terms.id}'`));
+    this.#emitter = new Emitter((error) => tools.onError(error, `listener of breaker '${config.id}'`));
     const untold: BreakerChange[] = [];
     this.#host = {
       tools,
-      options: terms,
+      options: config,
       onChange: (change) => {
         // A listener may cause the next change, which must wait until all listeners have heard of this one.
         if (untold.push(change) > 1) return;
@@ -75,31 +75,31 @@ export class MeshBreaker implements CircuitBreaker {
     if (this.#disposed || (method !== undefined && attempt.method !== method)) return undefined;
     const breaker = this.#byAgent.get(attempt.agent) ?? this.#agentBreaker(attempt.agent);
     const startedAt = this.#host.tools.clock.now();
-    const passage = this.#pass(breaker, attempt.deadlineAt);
-    return (error) => breaker.ended(passage, this.#verdict(error, attempt, startedAt));
+    const admission = this.#pass(breaker, attempt.deadlineAt);
+    return (error) => breaker.ended(admission, this.#verdict(error, attempt, startedAt));
   }
 
   begin(agent?: AgentId): BreakerCall {
     const { tools, options } = this.#host;
     const breaker = this.#named(agent);
     const startedAt = tools.clock.now();
-    const passage = this.#pass(breaker, Infinity);
+    const admission = this.#pass(breaker, Infinity);
     let isOpen = true;
     const end = (verdict: CallVerdict): void => {
       if (!isVerdict(verdict)) throw wrongVerdict(verdict, 'verdict', 'be');
       if (!isOpen) return;
       isOpen = false;
       const isSlow = tools.clock.now() - startedAt > options.slowCallMs;
-      breaker.ended(passage, verdict === 'success' && isSlow ? 'failure' : verdict);
+      breaker.ended(admission, verdict === 'success' && isSlow ? 'failure' : verdict);
     };
     return { end, [Symbol.dispose]: () => end('ignore') };
   }
 
-  #pass(breaker: AgentBreaker, deadlineAt: number): Passage {
-    const passage = breaker.pass(deadlineAt);
-    if (passage === undefined) throw this.#refusal(breaker);
-    if (passage.probe !== undefined) this.#probes += 1;
-    return passage;
+  #pass(breaker: AgentBreaker, deadlineAt: number): Admission {
+    const admission = breaker.pass(deadlineAt);
+    if (admission === undefined) throw this.#refusal(breaker);
+    if (admission.probe !== undefined) this.#probes += 1;
+    return admission;
   }
 
   countFallback(): void {

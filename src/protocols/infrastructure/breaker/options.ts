@@ -27,13 +27,13 @@ const schema = v.strictObject({
   classify: v.optional(functionOf<NonNullable<BreakerOptions['classify']>>()),
 });
 
-export type BreakerTerms = ReturnType<typeof breakerTerms>;
+export type BreakerConfig = ReturnType<typeof breakerConfig>;
 
 /** Validates the options. Throws `INVALID_CRITERIA`, or `INVALID_ARGUMENT` naming every invalid field. */
-export function breakerTerms(options: BreakerOptions) {
+export function breakerConfig(options: BreakerOptions) {
   // Invalid criteria have their own error code.
   if (typeof options?.agent === 'object') compileCriteria(options.agent);
-  const terms = checkOptions(
+  const config = checkOptions(
     'breaker',
     schema,
     options,
@@ -41,10 +41,10 @@ export function breakerTerms(options: BreakerOptions) {
       maxRecoveryTimeMs < recoveryTimeMs ? { maxRecoveryTimeMs: 'must not be below recoveryTimeMs' } : {},
   );
   return {
-    ...terms,
-    id: terms.id ?? defaultId(terms),
-    maxRecoveryTimeMs: terms.maxRecoveryTimeMs ?? 8 * terms.recoveryTimeMs,
-    slowCallMs: terms.slowCallMs ?? Number.POSITIVE_INFINITY,
+    ...config,
+    id: config.id ?? defaultId(config),
+    maxRecoveryTimeMs: config.maxRecoveryTimeMs ?? 8 * config.recoveryTimeMs,
+    slowCallMs: config.slowCallMs ?? Number.POSITIVE_INFINITY,
   };
 }
 

@@ -9,11 +9,11 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { LimitersTools } from '../tools.ts';
 import { DemandMeter } from './demand-meter.ts';
 import type { RateDecision } from './limiter.ts';
-import type { LimiterTerms } from './limiter-options.ts';
+import type { LimiterConfig } from './limiter-options.ts';
 
 export interface LaneParts {
   readonly tools: LimitersTools;
-  readonly terms: LimiterTerms;
+  readonly config: LimiterConfig;
   /** Empty for requests without a key. */
   readonly key: string;
   /** No request passes before this time on the monotonic clock. */
@@ -201,7 +201,7 @@ export abstract class Lane {
 
   async #takeInTurn(options: WaitOptions, now: number): Promise<void> {
     const { tokens, maxWaitMs, signal } = options;
-    const { id, maxQueue } = this.parts.terms;
+    const { id, maxQueue } = this.parts.config;
     signal?.throwIfAborted();
     if (this.waiting === 0 && this.#takes(tokens, now)) return;
     const hopeless = this.#hopeless(options, this.awaited, maxWaitMs, now);
@@ -220,7 +220,7 @@ export abstract class Lane {
     leftMs: number,
     now: number,
   ): QuorateError | undefined {
-    const { id } = this.parts.terms;
+    const { id } = this.parts.config;
     const pausedMs = this.#pausedMs(now);
     if (pausedMs > leftMs) return refusal(id, pausedMs, 'paused', 'it is paused. Try');
     // Do not estimate from the current share: it grows with this node's demand, which includes waiting callers.
@@ -235,7 +235,7 @@ export abstract class Lane {
   #totalSpent(tokens: number, waitMs: number): QuorateError | undefined {
     const spent = this.spentUp(tokens);
     if (spent === undefined) return undefined;
-    const { id } = this.parts.terms;
+    const { id } = this.parts.config;
     return refusal(id, waitMs, 'total-spent', `${spent}. Raise it, or try`);
   }
 
@@ -281,7 +281,7 @@ export abstract class Lane {
   }
 
   #tooLate({ tokens, maxWaitMs, isBrief }: Waiter): QuorateError {
-    const { id } = this.parts.terms;
+    const { id } = this.parts.config;
     const now = this.parts.tools.clock.now();
     // A caller that retries is queued behind all other waiters.
     const waitMs = Math.max(this.#pausedMs(now), this.waitMs(tokens, this.awaited - tokens, now));
@@ -295,13 +295,13 @@ export abstract class Lane {
 
 const finiteMs = (waitMs: number): number => (waitMs === Infinity ? unknownRetryMs : Math.ceil(waitMs));
 
-type Why = 'busy' | 'queue-full' | 'total-spent' | 'paused' | 'no-answer';
+type RefusalReason = 'busy' | 'queue-full' | 'total-spent' | 'paused' | 'no-answer';
 
-const usedUp = (id: string, waitMs: number, why: Why, text: string): QuorateError =>
+const usedUp = (id: string, waitMs: number, why: RefusalReason, text: string): QuorateError =>
   refusal(id, waitMs, why, `it is used up, and ${text}. Ask for less, raise the limit, or try`);
 
 /** Creates a `RATE_LIMITED` error. "again in <time>" is appended to `text`. */
-function refusal(id: string, waitMs: number, why: Why, text: string): QuorateError {
+function refusal(id: string, waitMs: number, why: RefusalReason, text: string): QuorateError {
   const retryAfterMs = finiteMs(waitMs);
   return new QuorateError(
     'RATE_LIMITED',

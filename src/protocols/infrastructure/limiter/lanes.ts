@@ -13,7 +13,7 @@ import type { LimitersTools } from '../tools.ts';
 import { slotMs } from './demand-meter.ts';
 import type { Lane, LaneParts } from './lane.ts';
 import type { LimitEntry } from './limit-entries.ts';
-import type { LimiterTerms } from './limiter-options.ts';
+import type { LimiterConfig } from './limiter-options.ts';
 import { QuotaLane } from './quota-lane.ts';
 import { SharedLane } from './shared-lane.ts';
 import { SharedShare } from './shared-share.ts';
@@ -24,7 +24,7 @@ const noName = '';
 
 export class Lanes {
   readonly #tools: LimitersTools;
-  readonly #terms: LimiterTerms;
+  readonly #config: LimiterConfig;
   readonly #make: ((parts: LaneParts) => Lane) | undefined;
   /** The lanes with a key, least recently used first. */
   readonly #keyed = new Map<string, Lane>();
@@ -40,9 +40,9 @@ export class Lanes {
   #wholeShare: SharedShare | undefined;
 
   /** `make` overrides how lanes are created, for lanes that count a total instead of a rate. */
-  constructor(tools: LimitersTools, terms: LimiterTerms, make?: (parts: LaneParts) => Lane) {
+  constructor(tools: LimitersTools, config: LimiterConfig, make?: (parts: LaneParts) => Lane) {
     this.#tools = tools;
-    this.#terms = terms;
+    this.#config = config;
     this.#make = make;
     this.whole = this.#open(noName);
     this.#unsubscribe = tools.entries.onNodes(() => this.#surroundingsChanged());
@@ -53,7 +53,7 @@ export class Lanes {
     let lane = this.#keyed.get(key);
     if (lane !== undefined) this.#keyed.delete(key);
     else {
-      if (this.#keyed.size >= this.#terms.maxKeys) this.#forgetOne();
+      if (this.#keyed.size >= this.#config.maxKeys) this.#forgetOne();
       lane = this.#open(key);
     }
     this.#keyed.set(key, lane);
@@ -71,12 +71,12 @@ export class Lanes {
   /** This node's rate per second for requests without a key. For a strict limit, the tokens available now. */
   get share(): number {
     if (this.whole instanceof QuotaLane) return this.whole.atHand(this.#tools.clock.now());
-    return this.#wholeShare?.share ?? this.#terms.rate;
+    return this.#wholeShare?.share ?? this.#config.rate;
   }
 
   shares(): Record<NodeId, number> {
     const own = { [this.#tools.entries.self]: this.share } as Record<NodeId, number>;
-    return this.#terms.strict ? {} : (this.#wholeShare?.shares() ?? own);
+    return this.#config.strict ? {} : (this.#wholeShare?.shares() ?? own);
   }
 
   /** Blocks all requests until this time on the monotonic clock. */
@@ -104,16 +104,16 @@ export class Lanes {
 
   #open(key: string): Lane {
     const onAwake = (lane: Lane): void => this.#wake(lane);
-    const parts = { tools: this.#tools, terms: this.#terms, key, pause: this.#pause, onAwake };
+    const parts = { tools: this.#tools, config: this.#config, key, pause: this.#pause, onAwake };
     if (this.#make !== undefined) return this.#make(parts);
-    if (this.#terms.strict) return new QuotaLane(parts);
+    if (this.#config.strict) return new QuotaLane(parts);
     const lane = new SharedLane(parts);
     this.#giveShare(key, lane);
     return lane;
   }
 
   #giveShare(key: string, lane: SharedLane): void {
-    if (this.#terms.scope === 'node') lane.setShare(this.#terms.rate);
+    if (this.#config.scope === 'node') lane.setShare(this.#config.rate);
     else if (key === noName || this.#keyed.size - this.#unpublished.size < maxSharedKeys) {
       lane.share = this.#sharedShare(key, (share) => lane.setShare(share));
       if (key === noName) this.#wholeShare = lane.share;
@@ -125,13 +125,13 @@ export class Lanes {
   }
 
   get #equalShare(): number {
-    return this.#terms.rate / this.#liveNodes().length;
+    return this.#config.rate / this.#liveNodes().length;
   }
 
   #sharedShare(key: string, onShare: (share: number) => void): SharedShare {
     return new SharedShare({
       tools: this.#tools,
-      terms: this.#terms,
+      config: this.#config,
       key,
       onHeard: () => {
         if (key === noName) this.#crowdingChanged();
@@ -151,7 +151,7 @@ export class Lanes {
 
   #liveNodes(): readonly NodeId[] {
     const { entries } = this.#tools;
-    return entries.nodes().filter((node) => isInScope(entries, this.#terms.scope, node));
+    return entries.nodes().filter((node) => isInScope(entries, this.#config.scope, node));
   }
 
   #surroundingsChanged(): void {

@@ -41,7 +41,7 @@ export function limitKey(id: string, key: string): string {
 }
 
 /** The options that must be equal on all nodes that share a limit. */
-const termsSchema = v.strictObject({
+const configSchema = v.strictObject({
   id: v.pipe(v.string(), v.minLength(1), v.maxLength(128)),
   requestsPerSecond: v.optional(rate),
   burst: v.optional(rate),
@@ -50,21 +50,21 @@ const termsSchema = v.strictObject({
   timeZone: v.optional(v.pipe(v.string(), v.maxLength(128))),
   strict: v.boolean(),
 });
-export type SharedTerms = v.InferOutput<typeof termsSchema>;
+export type SharedConfig = v.InferOutput<typeof configSchema>;
 
 /** Returns the key under which a node publishes the options of a limit. */
-export const termsKey = (id: string): string => `${termsPrefix}${part(id)}`;
-export const termsPrefix = 'terms/';
+export const configKey = (id: string): string => `${configPrefix}${part(id)}`;
+export const configPrefix = 'terms/';
 
-export function parseTerms(value: Value): SharedTerms | undefined {
-  const parsed = v.safeParse(termsSchema, value);
+export function parseConfig(value: Value): SharedConfig | undefined {
+  const parsed = v.safeParse(configSchema, value);
   return parsed.success ? parsed.output : undefined;
 }
 
 /** Returns a text such as `total is 100 here and 200 there`, or an empty string if the options are equal. */
-export function differenceOf(here: SharedTerms, there: SharedTerms): string {
-  const names = Object.keys(termsSchema.entries) as (keyof SharedTerms)[];
-  const isAlias = ({ timeZone: one }: SharedTerms, { timeZone: other }: SharedTerms): boolean =>
+export function differenceOf(here: SharedConfig, there: SharedConfig): string {
+  const names = Object.keys(configSchema.entries) as (keyof SharedConfig)[];
+  const isAlias = ({ timeZone: one }: SharedConfig, { timeZone: other }: SharedConfig): boolean =>
     one !== undefined && other !== undefined && knownZone(one) === knownZone(other);
   const differing = names.filter(
     (name) => here[name] !== there[name] && !(name === 'timeZone' && isAlias(here, there)),

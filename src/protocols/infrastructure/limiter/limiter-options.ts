@@ -15,7 +15,7 @@ import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
 import { maxRate } from './limit-entries.ts';
 import type { RateLimiterOptions } from './limiter.ts';
-import { leastLifetimeMs, quotaTerms } from './quota-terms.ts';
+import { leastLifetimeMs, quotaSizing } from './quota-sizing.ts';
 
 /** One request in twelve days. */
 const leastRate = 1e-6;
@@ -39,20 +39,20 @@ const schema = v.strictObject({
   strict: v.optional(v.boolean('must be true or false'), false),
 });
 
-export type LimiterTerms = ReturnType<typeof limiterTerms>;
+export type LimiterConfig = ReturnType<typeof limiterConfig>;
 
 /** Validates the options. Throws `INVALID_ARGUMENT` with `data.fields`. */
-export function limiterTerms(options: RateLimiterOptions) {
+export function limiterConfig(options: RateLimiterOptions) {
   const {
     requestsPerSecond,
     burst,
     timeZone: zone,
-    ...terms
+    ...config
   } = checkOptions('rate limiter', schema, options, problemsBetween);
   const rate = requestsPerSecond ?? maxRate;
   // The validators compute the periods of UTC themselves.
   const timeZone = zone === undefined || knownZone(zone) === 'UTC' ? undefined : zone;
-  return { ...terms, timeZone, hasRate: requestsPerSecond !== undefined, rate, burst: burst ?? usualBurst(rate) };
+  return { ...config, timeZone, hasRate: requestsPerSecond !== undefined, rate, burst: burst ?? usualBurst(rate) };
 }
 
 const usualBurst = (rate: number): number => Math.max(1, rate / 10);
@@ -71,11 +71,11 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   if (!strict && total === undefined) return problems;
   if (within !== 'cluster')
     problems['scope'] = 'must be cluster with strict or a total: the validators count for the whole mesh only';
-  if (strict && (quotaTerms({ rate, burst }).capacity * 1_000) / rate > maxFillMs) {
+  if (strict && (quotaSizing({ rate, burst }).capacity * 1_000) / rate > maxFillMs) {
     problems['requestsPerSecond'] =
       'must fill the burst within a day with strict; for a lower rate, give a total per month';
   }
-  if (strict && quotaTerms({ rate, burst }).lifetimeMs < leastLifetimeMs) {
+  if (strict && quotaSizing({ rate, burst }).lifetimeMs < leastLifetimeMs) {
     const least = Math.ceil((rate * leastLifetimeMs) / 500);
     problems['burst'] = `must be at least ${least} with strict, or quotas would end before they reach a node`;
   }

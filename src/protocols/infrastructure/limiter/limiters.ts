@@ -10,9 +10,9 @@ import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
 import type { LimitersTools } from '../tools.ts';
 import { calendarOf } from './calendar.ts';
-import { limitKey, parseTerms, type SharedTerms, termsKey, termsPrefix } from './limit-entries.ts';
+import { configKey, configPrefix, limitKey, parseConfig, type SharedConfig } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
-import { limiterTerms } from './limiter-options.ts';
+import { limiterConfig } from './limiter-options.ts';
 import { MeshLimiter } from './mesh-limiter.ts';
 
 /** The maximum number of limits that `shared` returns. */
@@ -39,9 +39,9 @@ export class Limiters {
   }
 
   rateLimiter(options: RateLimiterOptions): RateLimiter {
-    const terms = limiterTerms(options);
-    const limiter = this.#limiters.obtain(terms.id, terms, () => {
-      return new MeshLimiter(this.#tools, terms, () => this.#remove(terms.id));
+    const config = limiterConfig(options);
+    const limiter = this.#limiters.obtain(config.id, config, () => {
+      return new MeshLimiter(this.#tools, config, () => this.#remove(config.id));
     });
     this.#index();
     return limiter;
@@ -55,24 +55,24 @@ export class Limiters {
   async shared(): Promise<readonly SharedLimit[]> {
     const { entries } = this.#tools;
     entries.holdAll();
-    const keys = [...entries.keys()].filter((key) => key.startsWith(termsPrefix)).sort();
+    const keys = [...entries.keys()].filter((key) => key.startsWith(configPrefix)).sort();
     const found = keys.flatMap((key) => {
       const said = [...entries.of(key)].flatMap(([node, value]) => {
-        const terms = parseTerms(value);
-        return terms === undefined || termsKey(terms.id) !== key ? [] : [{ node, terms }];
+        const config = parseConfig(value);
+        return config === undefined || configKey(config.id) !== key ? [] : [{ node, config }];
       });
-      return said[0] === undefined ? [] : [{ terms: said[0].terms, nodes: said.map(({ node }) => node) }];
+      return said[0] === undefined ? [] : [{ config: said[0].config, nodes: said.map(({ node }) => node) }];
     });
     return Promise.all(
-      found.slice(0, maxShared).map(async ({ terms: { id, strict, requestsPerSecond, ...terms }, nodes }) => {
-        return { id, strict, requestsPerSecond, nodes, total: await this.#totalOf(id, terms) };
+      found.slice(0, maxShared).map(async ({ config: { id, strict, requestsPerSecond, ...config }, nodes }) => {
+        return { id, strict, requestsPerSecond, nodes, total: await this.#totalOf(id, config) };
       }),
     );
   }
 
   async #totalOf(
     id: string,
-    { total: tokens, per = 'day', timeZone }: Pick<SharedTerms, 'total' | 'per' | 'timeZone'>,
+    { total: tokens, per = 'day', timeZone }: Pick<SharedConfig, 'total' | 'per' | 'timeZone'>,
   ) {
     const own = this.#limiters.get(id);
     await own?.refresh();
@@ -107,7 +107,7 @@ export class Limiters {
     try {
       for (const token of wanted) {
         const { limiter, key } = token;
-        if (limiter.terms.whenExceeded === 'wait' || limiter.terms.total !== undefined)
+        if (limiter.config.whenExceeded === 'wait' || limiter.config.total !== undefined)
           return this.#admitInTurn(attempt, wanted, taken);
         const decision = limiter.tryReserve(1, key);
         if (!decision.allowed) {
@@ -138,7 +138,7 @@ export class Limiters {
     try {
       for (const { limiter, key } of wanted.slice(taken.length)) {
         const left = Math.max(0, Math.min(maxWaitMs, attempt.deadlineAt - this.#tools.clock.now()));
-        const wait = limiter.terms.whenExceeded === 'wait' && left > 0;
+        const wait = limiter.config.whenExceeded === 'wait' && left > 0;
         reserved.push(await limiter.reserve({ key, ...(wait && { timeoutMs: left }), wait, signal: attempt.signal }));
       }
       for (const one of reserved) one.settle(one.tokens);
@@ -151,8 +151,8 @@ export class Limiters {
     }
   }
 
-  #applies({ terms, agents }: MeshLimiter, { agent, method }: AttemptInfo): boolean {
-    if (terms.method !== undefined && terms.method !== method) return false;
+  #applies({ config, agents }: MeshLimiter, { agent, method }: AttemptInfo): boolean {
+    if (config.method !== undefined && config.method !== method) return false;
     if (agents?.id !== undefined) return agents.id === agent;
     const record = this.#tools.registry.lookup(agent);
     return record !== undefined && agents?.includes(record) === true;
@@ -165,16 +165,16 @@ export class Limiters {
 
   #index(): void {
     const onCalls = this.#limiters.all().filter(({ agents }) => agents !== undefined);
-    const { reject = [], wait = [] } = Object.groupBy(onCalls, ({ terms }) => terms.whenExceeded);
+    const { reject = [], wait = [] } = Object.groupBy(onCalls, ({ config }) => config.whenExceeded);
     this.#onCalls = [...reject, ...wait];
   }
 }
 
-function keyOf({ terms, id }: MeshLimiter, { agent, method }: AttemptInfo): string {
-  if (terms.key === undefined) return '';
+function keyOf({ config, id }: MeshLimiter, { agent, method }: AttemptInfo): string {
+  if (config.key === undefined) return '';
   let key: unknown;
   try {
-    key = terms.key({ agent, method });
+    key = config.key({ agent, method });
   } catch (cause) {
     const text = `The function 'key' of the rate limiter '${id}' threw, so the message to agent ${agent} was not sent: ${String(cause)}`;
     throw new QuorateError('INVALID_ARGUMENT', text, { limit: id }, { cause });

@@ -12,19 +12,19 @@ import { calendarOf } from './calendar.ts';
 import type { WaitOptions } from './lane.ts';
 import { Lanes } from './lanes.ts';
 import {
+  configKey,
   differenceOf,
   foldPauses,
   maxPauseMs,
   type PauseEntry,
+  parseConfig,
   parsePause,
-  parseTerms,
   pauseKey,
-  type SharedTerms,
-  termsKey,
+  type SharedConfig,
 } from './limit-entries.ts';
 import type { RateDecision, RateLimiter, RateLimiterStatus, Reservation } from './limiter.ts';
-import type { LimiterTerms } from './limiter-options.ts';
-import { quotaTerms } from './quota-terms.ts';
+import type { LimiterConfig } from './limiter-options.ts';
+import { quotaSizing } from './quota-sizing.ts';
 import { TotalLane } from './total-lane.ts';
 
 const takeNames = { tokens: true, key: true } as const;
@@ -36,7 +36,7 @@ const maxKeyLength = 256;
 
 export class MeshLimiter implements RateLimiter {
   readonly id: string;
-  readonly terms: LimiterTerms;
+  readonly config: LimiterConfig;
   /** Undefined if the limiter does not apply to calls. */
   readonly agents: ProtectedAgents | undefined;
   readonly #clock: Clock;
@@ -49,7 +49,7 @@ export class MeshLimiter implements RateLimiter {
   /** The timestamp of the latest pause or resume applied here. */
   #pausedAt = 0;
   /** The options of the other nodes, folded into a description of any conflict. */
-  readonly #others: SharedFold<SharedTerms, string | undefined>;
+  readonly #others: SharedFold<SharedConfig, string | undefined>;
   readonly #onDisposed: () => void;
   readonly #most: number;
   #admitted = 0;
@@ -57,32 +57,32 @@ export class MeshLimiter implements RateLimiter {
   #stopped = false;
   #reported: string | undefined;
 
-  constructor(tools: LimitersTools, terms: LimiterTerms, onDisposed: () => void) {
-    this.id = terms.id;
-    this.terms = terms;
-    this.agents = terms.agent === undefined ? undefined : protectedAgents(terms.agent);
-    const { strict, hasRate, total, per, timeZone } = terms;
-    this.#most = Math.min(total ?? Infinity, strict && hasRate ? quotaTerms(terms).capacity : terms.burst);
+  constructor(tools: LimitersTools, config: LimiterConfig, onDisposed: () => void) {
+    this.id = config.id;
+    this.config = config;
+    this.agents = config.agent === undefined ? undefined : protectedAgents(config.agent);
+    const { strict, hasRate, total, per, timeZone } = config;
+    this.#most = Math.min(total ?? Infinity, strict && hasRate ? quotaSizing(config).capacity : config.burst);
     this.#onDisposed = onDisposed;
     this.#clock = tools.clock;
-    this.#lanes = new Lanes(tools, hasRate ? terms : { ...terms, scope: 'node', strict: false });
+    this.#lanes = new Lanes(tools, hasRate ? config : { ...config, scope: 'node', strict: false });
     if (total !== undefined) {
       const calendar = timeZone === undefined ? undefined : calendarOf(per, timeZone);
-      this.#totals = new Lanes(tools, terms, (parts) => new TotalLane(parts, { total, per, calendar }));
+      this.#totals = new Lanes(tools, config, (parts) => new TotalLane(parts, { total, per, calendar }));
     }
     this.#pauses = new SharedFold(tools, {
-      key: pauseKey(terms.id),
-      scope: terms.scope,
+      key: pauseKey(config.id),
+      scope: config.scope,
       parse: (value) => parsePause(value, this.#clock.wallNow() + maxPauseMs),
       fold: (said) => [...said.values()],
       onChange: () => this.#applyPause(),
     });
     this.#applyPause();
-    const said = sharedTerms(terms);
+    const said = sharedConfig(config);
     this.#others = new SharedFold(tools, {
-      key: termsKey(terms.id),
-      scope: terms.scope,
-      parse: parseTerms,
+      key: configKey(config.id),
+      scope: config.scope,
+      parse: parseConfig,
       fold: (all) => conflictOf(said, all, tools.entries),
       onChange: () => this.#reportConflict(tools),
     });
@@ -121,7 +121,7 @@ export class MeshLimiter implements RateLimiter {
   }
 
   #tryBoth(tokens: number, key: string): RateDecision {
-    if (this.terms.strict) throw invalid('a strict total needs acquire or reserve', { limit: this.id });
+    if (this.config.strict) throw invalid('a strict total needs acquire or reserve', { limit: this.id });
     const total = this.#totals?.of(key);
     const first = total?.tryTake(tokens);
     if (first?.allowed === false) return first;
@@ -188,8 +188,8 @@ export class MeshLimiter implements RateLimiter {
     const latest = this.#clock.now() + maxWaitMs;
     try {
       if (this.#totals !== undefined) {
-        const patience = wait ? { maxWaitMs } : { maxWaitMs: Math.min(timeoutMs, answerWithinMs), isBrief: true };
-        await this.#totals.of(key).wait({ tokens, ...patience, signal });
+        const waitOptions = wait ? { maxWaitMs } : { maxWaitMs: Math.min(timeoutMs, answerWithinMs), isBrief: true };
+        await this.#totals.of(key).wait({ tokens, ...waitOptions, signal });
       }
       await this.#waitForRate({ tokens, maxWaitMs: Math.max(0, latest - this.#clock.now()), signal }, key);
     } catch (error) {
@@ -240,7 +240,7 @@ export class MeshLimiter implements RateLimiter {
   }
 
   status(): RateLimiterStatus {
-    const { scope, strict, hasRate, rate, total, per, timeZone } = this.terms;
+    const { scope, strict, hasRate, rate, total, per, timeZone } = this.config;
     const lane = this.#lanes.whole;
     const { spent = 0, reserved = 0 } = (this.#totals?.whole as TotalLane | undefined)?.known ?? {};
     return {
@@ -276,7 +276,7 @@ export class MeshLimiter implements RateLimiter {
   #check(tokens: number, key: string): void {
     if (this.#stopped) throw this.#stoppedError();
     if (!(tokens > 0 && tokens <= this.#most)) {
-      const { total, strict } = this.terms;
+      const { total, strict } = this.config;
       const most = strict ? 'what the validators hold at once, about half of its burst' : 'its burst';
       const why = this.#most === total ? 'its total' : most;
       throw invalid(
@@ -298,7 +298,7 @@ export class MeshLimiter implements RateLimiter {
 
 const longestWaitMs = 2 ** 31 - 1;
 
-const sharedTerms = ({ id, hasRate, rate, burst, total, per, timeZone, strict }: LimiterTerms): SharedTerms => ({
+const sharedConfig = ({ id, hasRate, rate, burst, total, per, timeZone, strict }: LimiterConfig): SharedConfig => ({
   id,
   strict,
   ...(hasRate && { requestsPerSecond: rate, burst }),
@@ -308,8 +308,8 @@ const sharedTerms = ({ id, hasRate, rate, burst, total, per, timeZone, strict }:
 
 /** Describes the difference from the first node whose options differ. */
 function conflictOf(
-  here: SharedTerms,
-  others: ReadonlyMap<NodeId, SharedTerms>,
+  here: SharedConfig,
+  others: ReadonlyMap<NodeId, SharedConfig>,
   entries: Pick<SharedEntries, 'nameOf'>,
 ): string | undefined {
   for (const [node, there] of others) {

@@ -14,7 +14,7 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Quotas } from '../../coordination/primitives/quotas/quotas.ts';
 import { Lane, type WaitOptions } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
-import { quotaTerms } from './quota-terms.ts';
+import { quotaSizing } from './quota-sizing.ts';
 
 interface Batch {
   tokens: number;
@@ -38,9 +38,9 @@ const maxStretch = 8;
 const stretchDecay = 0.8;
 
 export class QuotaLane extends Lane {
-  readonly #quota = quotaTerms(this.parts.terms);
+  readonly #quota = quotaSizing(this.parts.config);
   /** The name of the bucket on the validators. */
-  readonly #limit = limitKey(this.parts.terms.id, this.parts.key);
+  readonly #limit = limitKey(this.parts.config.id, this.parts.key);
   /** Oldest first. */
   #batches: Batch[] = [];
   readonly #ended = new AbortController();
@@ -102,7 +102,7 @@ export class QuotaLane extends Lane {
 
   /** Returns an optimistic estimate: it assumes no demand from other nodes. */
   protected soonestMs(tokens: number, ahead: number, now: number): number {
-    const { rate } = this.parts.terms;
+    const { rate } = this.parts.config;
     const missing = tokens + ahead - this.atHand(now) + this.#owed;
     if (missing <= 0) return 0;
     const askAt = Math.max(this.#notBefore, this.#refilledAt(tokens, 1));
@@ -116,13 +116,13 @@ export class QuotaLane extends Lane {
 
   /** Returns whether a request needs more tokens than are added in half the lifetime of a quota. */
   #isLarge(tokens: number): boolean {
-    return tokens > Math.max(1, (this.parts.terms.rate * this.#quota.lifetimeMs) / 2_000);
+    return tokens > Math.max(1, (this.parts.config.rate * this.#quota.lifetimeMs) / 2_000);
   }
 
   /** Returns when to ask for a large request. Small requests and owed tokens are asked for at once. */
   #refilledAt(tokens: number, stretch: number): number {
     if (!this.#isLarge(tokens) || this.#owed > 0) return Number.NEGATIVE_INFINITY;
-    return this.#emptiedAt + shortestAnswerMs + (stretch * Math.ceil(tokens) * 1_000) / this.parts.terms.rate;
+    return this.#emptiedAt + shortestAnswerMs + (stretch * Math.ceil(tokens) * 1_000) / this.parts.config.rate;
   }
 
   atHand(now: number): number {
@@ -179,14 +179,14 @@ export class QuotaLane extends Lane {
   }
 
   async #ask(quotas: Quotas, want: number): Promise<void> {
-    const { tools, terms } = this.parts;
+    const { tools, config } = this.parts;
     const { clock } = tools;
     const askedAt = clock.now();
     this.#askedAt = askedAt;
     this.#asking = true;
     this.#missed = 0;
     try {
-      const request = { limit: this.#limit, rate: terms.rate, capacity: this.#quota.capacity, want };
+      const request = { limit: this.#limit, rate: config.rate, capacity: this.#quota.capacity, want };
       const options = { signal: this.#ended.signal, timeoutMs: answerWithinMs };
       const { granted, retryAfterMs } = await quotas.take(request, options);
       if (granted > 0) this.#batches.push({ tokens: granted, until: askedAt + this.#quota.lifetimeMs });
@@ -220,7 +220,7 @@ export class QuotaLane extends Lane {
 
   /** Converts an unknown outcome to `NO_QUORUM`. A lost quota is harmless, and the waiting callers got no tokens. */
   #noQuorum(cause: QuorateError): QuorateError {
-    const text = `The limit '${this.parts.terms.id}' got no quota: too few validators answered within ${answerWithinMs} ms. Nothing was taken; try again once a quorum of them is up.`;
+    const text = `The limit '${this.parts.config.id}' got no quota: too few validators answered within ${answerWithinMs} ms. Nothing was taken; try again once a quorum of them is up.`;
     return new QuorateError('NO_QUORUM', text, cause.data, { cause });
   }
 }

@@ -14,7 +14,7 @@
  * A claim is capped at the node's highest target of the last five seconds, so a false claim has no effect for longer.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Standing } from '../../sharing/shared-entries.ts';
+import type { Liveness } from '../../sharing/shared-entries.ts';
 import type { LimitEntry } from './limit-entries.ts';
 import { type Claim, type Distribution, divide } from './shares.ts';
 
@@ -39,7 +39,7 @@ export interface ShareView {
   readonly reserved: number;
   /** This node's published demand. */
   readonly demand: number;
-  standing(node: NodeId): Standing;
+  livenessOf(node: NodeId): Liveness;
   capacityOf(node: NodeId): number | undefined;
 }
 
@@ -124,7 +124,7 @@ export class ShareCore {
   }
 
   /** Records the current claims, and returns the rate reserved for silent nodes. */
-  #follow({ entries, standing }: ShareView): number {
+  #follow({ entries, livenessOf }: ShareView): number {
     for (const [node, { share }] of entries) {
       const peer = this.#peers.get(node);
       if (peer === undefined) this.#peers.set(node, { claimed: share, targets: [], frozen: undefined });
@@ -136,7 +136,7 @@ export class ShareCore {
     let frozen = 0;
     for (const [node, peer] of this.#peers) {
       if (entries.has(node)) continue;
-      if (standing(node) !== 'silent') this.#peers.delete(node);
+      if (livenessOf(node) !== 'silent') this.#peers.delete(node);
       else frozen += peer.frozen ??= this.#believed(peer);
     }
     return frozen;

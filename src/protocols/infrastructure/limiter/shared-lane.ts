@@ -30,7 +30,7 @@ export class SharedLane extends Lane {
   }
 
   protected soonestMs(tokens: number, ahead: number, now: number): number {
-    return this.#bucket.waitMs(tokens, ahead, now, this.parts.terms.rate);
+    return this.#bucket.waitMs(tokens, ahead, now, this.parts.config.rate);
   }
 
   refund(tokens: number): void {
@@ -39,9 +39,9 @@ export class SharedLane extends Lane {
   }
 
   protected override onLate(tokens: number): void {
-    const { tools, terms } = this.parts;
+    const { tools, config } = this.parts;
     const now = tools.clock.now();
-    const waitMs = Math.min(this.waitMs(tokens, 0, now), (terms.burst * 1_000) / terms.rate);
+    const waitMs = Math.min(this.waitMs(tokens, 0, now), (config.burst * 1_000) / config.rate);
     this.#expected = { tokens, until: now + waitMs + retryGraceMs };
   }
 
@@ -73,7 +73,7 @@ export class SharedLane extends Lane {
    * A later increase adds no tokens, because the node that held that share may have used them.
    */
   setShare(share: number): void {
-    const { rate, burst } = this.parts.terms;
+    const { rate, burst } = this.parts.config;
     const now = this.parts.tools.clock.now();
     const capacity = burst * Math.min(1, share / rate);
     this.#bucket.reshape(share, capacity, now);

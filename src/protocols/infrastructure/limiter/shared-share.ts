@@ -11,7 +11,7 @@ import { Allowance } from '../../../p2p/limits/allowance.ts';
 import { isInScope, SharedFold } from '../../sharing/shared-fold.ts';
 import type { LimitersTools } from '../tools.ts';
 import { encodeLimitEntry, type LimitEntry, limitKey, parseLimitEntry } from './limit-entries.ts';
-import type { LimiterTerms } from './limiter-options.ts';
+import type { LimiterConfig } from './limiter-options.ts';
 import { ShareCore, type ShareView, worthRaising } from './share-core.ts';
 import { idleShare } from './shares.ts';
 
@@ -25,7 +25,7 @@ const worthPublishing = 0.02;
 
 export interface ShareParts {
   readonly tools: LimitersTools;
-  readonly terms: LimiterTerms;
+  readonly config: LimiterConfig;
   readonly key: string;
   /** Returns the rate used by nodes that have no entry under this key. */
   reservedFor(heard: ReadonlyMap<NodeId, LimitEntry>): number;
@@ -51,7 +51,7 @@ export class SharedShare {
   constructor(parts: ShareParts) {
     this.#parts = parts;
     const { entries, clock } = parts.tools;
-    const { id, rate, distribution, scope } = parts.terms;
+    const { id, rate, distribution, scope } = parts.config;
     this.#core = new ShareCore({ self: entries.self, rate, distribution });
     this.#alarm = new Alarm(clock, () => this.#look());
     this.#budget = new Allowance(clock, entriesPerSecond, entriesAtOnce);
@@ -87,7 +87,7 @@ export class SharedShare {
 
   setDemand(demand: number): void {
     // Every node gets the idle share anyway, so a smaller demand is not worth publishing.
-    const idle = (idleShare * this.#parts.terms.rate) / Math.max(1, this.#live);
+    const idle = (idleShare * this.#parts.config.rate) / Math.max(1, this.#live);
     const rounded = demand <= idle ? 0 : Number(demand.toPrecision(3));
     if (rounded === this.#demand) return;
     this.#demand = rounded;
@@ -145,9 +145,9 @@ export class SharedShare {
   }
 
   #view(demand: number): ShareView {
-    const { tools, terms, reservedFor } = this.#parts;
+    const { tools, config, reservedFor } = this.#parts;
     const { entries, clock } = tools;
-    const { scope, distribution, capacityName } = terms;
+    const { scope, distribution, capacityName } = config;
     const heard = this.#others.value;
     this.#live = this.#others.nodes().length + 1;
     return {
@@ -156,7 +156,7 @@ export class SharedShare {
       live: this.#live,
       reserved: reservedFor(heard),
       demand,
-      standing: (node) => (isInScope(entries, scope, node) ? entries.standing(node) : 'gone'),
+      livenessOf: (node) => (isInScope(entries, scope, node) ? entries.livenessOf(node) : 'gone'),
       capacityOf: (node) => (distribution === 'weightedByCapacity' ? tools.capacityOf(node, capacityName) : undefined),
     };
   }

@@ -33,7 +33,7 @@ const healthyReplyMs = 250;
 /** The allowance for rounding errors, in tokens. */
 const tolerance = 1e-6;
 
-export interface TotalTerms {
+export interface TotalConfig {
   readonly total: number;
   readonly per: Period;
   /** Undefined for UTC. */
@@ -41,8 +41,8 @@ export interface TotalTerms {
 }
 
 export class TotalLane extends Lane {
-  readonly #terms: TotalTerms;
-  readonly #limit = limitKey(this.parts.terms.id, this.parts.key);
+  readonly #config: TotalConfig;
+  readonly #limit = limitKey(this.parts.config.id, this.parts.key);
   readonly #alarm = new Alarm(this.parts.tools.clock, () => this.#report());
   /** Shared by the callers of `ask` that wait for the next report. */
   #asking: PromiseWithResolvers<void> | undefined;
@@ -63,9 +63,9 @@ export class TotalLane extends Lane {
   #hasNews = false;
   #known: TotalState | undefined;
 
-  constructor(parts: LaneParts, terms: TotalTerms) {
+  constructor(parts: LaneParts, config: TotalConfig) {
     super(parts);
-    this.#terms = terms;
+    this.#config = config;
     this.#alarm.set(parts.tools.clock.now());
   }
 
@@ -113,14 +113,14 @@ export class TotalLane extends Lane {
 
   /** The tokens that this node may use in advance. 0 if the last response showed none left. */
   get #unasked(): number {
-    const { tools, terms } = this.parts;
-    if (terms.strict || this.#known === undefined || this.#left <= this.#known.reserved) return 0;
-    return (this.#terms.total * unaskedShare) / tools.entries.nodes().length;
+    const { tools, config } = this.parts;
+    if (config.strict || this.#known === undefined || this.#left <= this.#known.reserved) return 0;
+    return (this.#config.total * unaskedShare) / tools.entries.nodes().length;
   }
 
   /** The unspent tokens of this period, according to the last response. */
   get #left(): number {
-    return this.#terms.total - (this.#known?.spent ?? 0);
+    return this.#config.total - (this.#known?.spent ?? 0);
   }
 
   /** Estimates the wait. Reserved tokens may be freed at any time; spent tokens only when the period ends. */
@@ -136,7 +136,7 @@ export class TotalLane extends Lane {
 
   protected override spentUp(tokens: number): string | undefined {
     if (this.#known === undefined || tokens <= this.#left) return undefined;
-    const { per } = this.#terms;
+    const { per } = this.#config;
     return `its total of this ${per} is used up, and the next ${per} has not begun`;
   }
 
@@ -205,7 +205,7 @@ export class TotalLane extends Lane {
     const asking = this.#asking;
     this.#asking = undefined;
     try {
-      this.#known = await quotas.report({ limit: this.#limit, ...this.#terms, spent, reserved, wants });
+      this.#known = await quotas.report({ limit: this.#limit, ...this.#config, spent, reserved, wants });
       this.#spare += unasked + this.#known.granted;
       this.#isFailing = false;
     } catch (error) {

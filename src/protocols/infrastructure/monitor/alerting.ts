@@ -13,7 +13,7 @@ import { AlertCalls } from './alert-calls.ts';
 import { type AlertState, adopt, crossed, isLater, latestOf, levelAfter, nextState } from './incident.ts';
 import type { Alert, AlertLevel } from './monitor.ts';
 import { alertKey, alertValue, parseAlertEntry } from './monitor-entries.ts';
-import type { MonitorTerms } from './monitor-options.ts';
+import type { MonitorConfig } from './monitor-options.ts';
 import { publishPauseMs, type SharedMeasurements } from './shared-measurements.ts';
 
 /** How long a new owner waits for its predecessor's state before it evaluates, in milliseconds. */
@@ -25,7 +25,7 @@ const hearEveryMs = 50;
 
 export class Alerting {
   readonly #tools: InfrastructureTools;
-  readonly #options: MonitorTerms;
+  readonly #options: MonitorConfig;
   readonly #measurements: SharedMeasurements;
   readonly #onAlert: (alert: Alert) => void;
   readonly #prefix: string;
@@ -47,7 +47,7 @@ export class Alerting {
 
   constructor(
     tools: InfrastructureTools,
-    options: MonitorTerms,
+    options: MonitorConfig,
     measurements: SharedMeasurements,
     onAlert: (alert: Alert) => void,
   ) {

@@ -44,7 +44,7 @@ export function latestOf(said: ReadonlyMap<NodeId, AlertState>): AlertState | un
   return latest;
 }
 
-export interface Judgement {
+export interface Evaluation {
   readonly level: AlertLevel;
   readonly value: number | undefined;
   readonly threshold: number | undefined;
@@ -62,7 +62,7 @@ export interface IncidentSource {
 /** Returns the state that the owner publishes when the level changes. `birth` determines the first incident's id. */
 export function nextState(
   current: AlertState | undefined,
-  { level, value, threshold }: Judgement,
+  { level, value, threshold }: Evaluation,
   by: IncidentSource,
 ): AlertState {
   const isOpen = current !== undefined && current.level !== 'ok';

@@ -6,7 +6,7 @@ import type { InfrastructureTools } from '../tools.ts';
 import type { Aggregate } from './aggregate.ts';
 import { Alerting } from './alerting.ts';
 import type { Aggregation, Alert, AlertLevel, Monitor, MonitorStatus } from './monitor.ts';
-import type { MonitorTerms } from './monitor-options.ts';
+import type { MonitorConfig } from './monitor-options.ts';
 import { SharedMeasurements } from './shared-measurements.ts';
 
 export interface MeshMonitorHooks {
@@ -17,7 +17,7 @@ export interface MeshMonitorHooks {
 
 export class MeshMonitor implements Monitor {
   readonly id: string;
-  readonly #terms: MonitorTerms;
+  readonly #config: MonitorConfig;
   readonly #measurements: SharedMeasurements;
   readonly #alerting: Alerting;
   readonly #hooks: MeshMonitorHooks;
@@ -25,17 +25,17 @@ export class MeshMonitor implements Monitor {
   readonly #stopMeasuring: () => void;
   #stopped = false;
 
-  constructor(tools: InfrastructureTools, terms: MonitorTerms, hooks: MeshMonitorHooks) {
-    this.id = terms.id;
-    this.#terms = terms;
+  constructor(tools: InfrastructureTools, config: MonitorConfig, hooks: MeshMonitorHooks) {
+    this.id = config.id;
+    this.#config = config;
     this.#hooks = hooks;
-    this.#emitter = new Emitter((error) => tools.onError(error, `listener of alerts of monitor '${terms.id}'`));
+    this.#emitter = new Emitter((error) => tools.onError(error, `listener of alerts of monitor '${config.id}'`));
     this.#emitter.on('alert', hooks.onAlert);
-    this.#measurements = new SharedMeasurements(tools, terms, (members) => {
+    this.#measurements = new SharedMeasurements(tools, config, (members) => {
       if (members) this.#alerting.onMembers();
       else this.#alerting.onMeasurements();
     });
-    this.#alerting = new Alerting(tools, terms, this.#measurements, (alert) => this.#emitter.emit('alert', alert));
+    this.#alerting = new Alerting(tools, config, this.#measurements, (alert) => this.#emitter.emit('alert', alert));
     this.#stopMeasuring = hooks.measure((value) => this.record(value));
   }
 
@@ -51,7 +51,7 @@ export class MeshMonitor implements Monitor {
   }
 
   get value(): number | undefined {
-    return valueIn(this.#measurements.current().aggregate, this.#terms.aggregation);
+    return valueIn(this.#measurements.current().aggregate, this.#config.aggregation);
   }
 
   percentile(percent: number): number | undefined {
@@ -70,7 +70,7 @@ export class MeshMonitor implements Monitor {
   }
 
   status(): MonitorStatus {
-    const { id, metric, aggregation, scope } = this.#terms;
+    const { id, metric, aggregation, scope } = this.#config;
     const { aggregate, nodes } = this.#measurements.current();
     return {
       id,

@@ -32,13 +32,13 @@ const schema = v.strictObject({
   ),
 });
 
-export type MonitorTerms = ReturnType<typeof monitorTerms>;
-export type Thresholds = MonitorTerms['thresholds'];
+export type MonitorConfig = ReturnType<typeof monitorConfig>;
+export type Thresholds = MonitorConfig['thresholds'];
 
 /** Validates the options. Throws `INVALID_ARGUMENT` with every invalid field in `data.fields`. */
-export function monitorTerms(options: MonitorOptions) {
-  const { thresholds, direction, hysteresis, ...terms } = checkOptions('monitor', schema, options, problemsBetween);
-  return { ...terms, thresholds: { ...thresholds, direction, hysteresis } };
+export function monitorConfig(options: MonitorOptions) {
+  const { thresholds, direction, hysteresis, ...config } = checkOptions('monitor', schema, options, problemsBetween);
+  return { ...config, thresholds: { ...thresholds, direction, hysteresis } };
 }
 
 function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Problems {
@@ -55,6 +55,6 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
 }
 
 /** Returns a digest that is equal for monitors whose measurements can be merged. Thresholds are not part of it. */
-export function measureDigest({ metric, agent, windowMs, scope }: MonitorTerms): string {
+export function measureDigest({ metric, agent, windowMs, scope }: MonitorConfig): string {
   return hash('sha256', JSON.stringify([metric, agent ?? null, windowMs, scope]), 'hex').slice(0, 16);
 }

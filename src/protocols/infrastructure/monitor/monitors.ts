@@ -12,7 +12,7 @@ import type { InfrastructureTools } from '../tools.ts';
 import { MeshMonitor } from './mesh-monitor.ts';
 import type { MetricSource, MetricSources, SourcedMetric } from './metric-sources.ts';
 import type { Alert, Monitor, MonitorOptions, MonitorStatus } from './monitor.ts';
-import { type MonitorTerms, monitorTerms } from './monitor-options.ts';
+import { type MonitorConfig, monitorConfig } from './monitor-options.ts';
 
 export interface MonitorsOptions extends InfrastructureTools {
   readonly metrics: MetricSources;
@@ -38,12 +38,12 @@ export class Monitors {
 
   /** Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`. */
   monitor(options: MonitorOptions): Monitor {
-    const terms = monitorTerms(options);
-    return this.#monitors.obtain(terms.id, terms, () => {
-      return new MeshMonitor(this.#options, terms, {
-        measure: (record) => this.#measure(record, terms),
+    const config = monitorConfig(options);
+    return this.#monitors.obtain(config.id, config, () => {
+      return new MeshMonitor(this.#options, config, {
+        measure: (record) => this.#measure(record, config),
         onAlert: (alert) => this.#options.onAlert?.(alert),
-        onDisposed: () => this.#monitors.forget(terms.id),
+        onDisposed: () => this.#monitors.forget(config.id),
       });
     });
   }
@@ -74,7 +74,7 @@ export class Monitors {
   }
 
   /** Records what the metric's source measures, until the returned function is called. */
-  #measure(record: Recorder, { metric, agent, windowMs }: MonitorTerms): () => void {
+  #measure(record: Recorder, { metric, agent, windowMs }: MonitorConfig): () => void {
     if (metric === 'callLatency') return this.#meterCalls(record, agent ?? '');
     const { metrics, clock, onError } = this.#options;
     const source: MetricSource | undefined = Object.hasOwn(metrics, metric)

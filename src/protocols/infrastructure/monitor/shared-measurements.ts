@@ -11,7 +11,7 @@ import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import { Aggregate, type Measured } from './aggregate.ts';
 import { type MonitorEntry, monitorKey, monitorValue, parseMonitorEntry } from './monitor-entries.ts';
-import { type MonitorTerms, measureDigest } from './monitor-options.ts';
+import { type MonitorConfig, measureDigest } from './monitor-options.ts';
 import { SlidingSketch } from './sliding-sketch.ts';
 
 /** Measurements within this many milliseconds are published together. */
@@ -26,7 +26,7 @@ export function publishPauseMs(windowMs: number, nodes: number): number {
   return Math.max(shortestPauseMs, windowMs / 20, Math.min(windowMs / 4, nodes * pausePerNodeMs));
 }
 
-interface Heard extends MonitorEntry {
+interface ReceivedEntry extends MonitorEntry {
   readonly at: number;
 }
 
@@ -40,17 +40,17 @@ export interface CurrentMeasurements {
 
 interface Others {
   /** The nodes with matching options. */
-  readonly alike: ReadonlyMap<NodeId, Heard>;
+  readonly alike: ReadonlyMap<NodeId, ReceivedEntry>;
   /** A node with conflicting options, if any. */
   readonly odd: NodeId | undefined;
 }
 
 export class SharedMeasurements {
   readonly #tools: InfrastructureTools;
-  readonly #options: MonitorTerms;
+  readonly #options: MonitorConfig;
   readonly #digest: string;
   readonly #own: SlidingSketch;
-  readonly #others: SharedFold<Heard, Others>;
+  readonly #others: SharedFold<ReceivedEntry, Others>;
   readonly #onChange: (members: boolean) => void;
   #birth: number;
   /** Fires when a publication is due or measurements expire. */
@@ -65,7 +65,7 @@ export class SharedMeasurements {
    * `onChange` is called for new measurements; its argument is true if `members` may have changed.
    * Throws what `SharedEntries.set` throws.
    */
-  constructor(tools: InfrastructureTools, options: MonitorTerms, onChange: (members: boolean) => void) {
+  constructor(tools: InfrastructureTools, options: MonitorConfig, onChange: (members: boolean) => void) {
     this.#tools = tools;
     this.#options = options;
     this.#digest = measureDigest(options);
@@ -78,7 +78,7 @@ export class SharedMeasurements {
       scope: options.scope,
       parse: (value, node) => this.#parse(value, node),
       fold: (said) => {
-        const isAlike = ([, { digest }]: [NodeId, Heard]): boolean => digest === this.#digest;
+        const isAlike = ([, { digest }]: [NodeId, ReceivedEntry]): boolean => digest === this.#digest;
         return { alike: new Map([...said].filter(isAlike)), odd: [...said].find((one) => !isAlike(one))?.[0] };
       },
       onChange: () => this.#onOthers(),
@@ -162,7 +162,7 @@ export class SharedMeasurements {
     return this.#birth < before;
   }
 
-  #parse(value: Value, node: NodeId): Heard | undefined {
+  #parse(value: Value, node: NodeId): ReceivedEntry | undefined {
     const entry = parseMonitorEntry(value, this.#tools.clock.wallNow());
     if (entry === undefined) return undefined;
     if (entry.digest !== this.#digest && !this.#toldOfConflict) {

@@ -14,7 +14,7 @@
 import type { Value } from '../../../base/value.ts';
 import type { VariableNotice } from '../variables.ts';
 
-export interface News {
+export interface ValueChange {
   readonly value: Value;
   readonly agreed: boolean;
   /** The timestamp of the agreement (`Agreed.at`), if the value is agreed. Used to deduplicate notices. */
@@ -25,7 +25,7 @@ export interface News {
 export type Settle = (reason: string | undefined) => void;
 
 interface Entry {
-  readonly news: News;
+  readonly news: ValueChange;
   readonly version: number;
   skipped: number;
   owed: boolean;
@@ -54,14 +54,14 @@ export class NoticeQueue {
   }
 
   /** Queues a notice that this node owes, unless it repeats the last queued agreement. */
-  enqueue(news: News, stamp: number): void {
+  enqueue(news: ValueChange, stamp: number): void {
     const same = this.#sameAgreement(news);
     if (same === undefined) this.#push(news, stamp, true);
     else if (same.state === 'waiting') same.owed = true;
   }
 
   /** Queues a notice for a waiting caller. Returns a function that cancels the wait, and drops it unless it is owed. */
-  wait(news: News, stamp: number, settle: Settle): () => void {
+  wait(news: ValueChange, stamp: number, settle: Settle): () => void {
     const same = this.#sameAgreement(news);
     if (same?.state === 'acknowledged') {
       settle(undefined);
@@ -77,7 +77,7 @@ export class NoticeQueue {
   }
 
   /** Marks the head as in flight and returns it. Returns undefined if the queue is empty or a notice is in flight. */
-  begin(): { readonly news: News; readonly notice: VariableNotice } | undefined {
+  begin(): { readonly news: ValueChange; readonly notice: VariableNotice } | undefined {
     const head = this.#entries[0];
     if (head === undefined || this.#sending) return undefined;
     this.#sending = true;
@@ -122,12 +122,12 @@ export class NoticeQueue {
     for (const entry of entries) settleAll(entry, 'dropped', reason);
   }
 
-  #sameAgreement({ at }: News): Entry | undefined {
+  #sameAgreement({ at }: ValueChange): Entry | undefined {
     const last = this.#last;
     return at !== undefined && last?.news.at === at && last.state !== 'dropped' ? last : undefined;
   }
 
-  #push(news: News, stamp: number, owed: boolean): Entry {
+  #push(news: ValueChange, stamp: number, owed: boolean): Entry {
     this.#version = Math.max(this.#version + 1, stamp);
     const entry: Entry = {
       news,

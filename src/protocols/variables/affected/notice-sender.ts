@@ -20,7 +20,7 @@ import {
   type Outbox,
 } from '../../sharing/agent-notifier.ts';
 import type { VariableNotice } from '../variables.ts';
-import { type News, NoticeQueue, type Settle } from './notice-queue.ts';
+import { NoticeQueue, type Settle, type ValueChange } from './notice-queue.ts';
 
 /** The maximum number of pending notices per agent. The oldest are dropped, because the newest value matters most. */
 export const maxWaiting = 1_000;
@@ -44,7 +44,7 @@ export interface SenderTarget {
   readonly variable: string;
   readonly agent: AgentId;
   readonly method: string;
-  readonly present: () => News | undefined;
+  readonly present: () => ValueChange | undefined;
 }
 
 export class NoticeSender implements Outbox {
@@ -59,7 +59,7 @@ export class NoticeSender implements Outbox {
   #givenUp: string | undefined;
   #mine = false;
   /** The last notice sent, whatever its outcome. Cleared once it has been checked against the current value. */
-  #sent: News | undefined;
+  #sent: ValueChange | undefined;
   /** Fires when the last notice is due to be checked against the current value. */
   readonly #look: Alarm;
 
@@ -82,7 +82,7 @@ export class NoticeSender implements Outbox {
     return this.#lastFailure;
   }
 
-  send(news: News): void {
+  send(news: ValueChange): void {
     if (this.#givenUp !== undefined) return;
     this.#queue.enqueue(news, this.#tools.stamp());
     this.#notifier.wake();
@@ -92,12 +92,12 @@ export class NoticeSender implements Outbox {
     return this.#mine;
   }
 
-  get sent(): News | undefined {
+  get sent(): ValueChange | undefined {
     return this.#sent;
   }
 
   /** Restores the last notice that the agent was sent before it departed. */
-  remember(sent: News): void {
+  remember(sent: ValueChange): void {
     this.#sent ??= sent;
     this.#lookLater();
   }
@@ -122,7 +122,7 @@ export class NoticeSender implements Outbox {
   }
 
   /** Sends a notice without backoff, and calls `settle` with the outcome. Returns a function that cancels the wait. */
-  wait(news: News, settle: Settle): () => void {
+  wait(news: ValueChange, settle: Settle): () => void {
     if (this.#givenUp !== undefined) {
       settle(this.#givenUp);
       return () => undefined;

@@ -18,8 +18,7 @@ import type { Reducers } from '../../../../src/protocols/coordination/machine/ma
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
-import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
-import { MemoryStores } from '../../../../src/testing/memory-stores.ts';
+import { MemoryFiles, MemoryStores } from '../../../../src/testing/memory-files.ts';
 
 export interface GroupNode {
   readonly id: NodeId;

@@ -5,7 +5,7 @@ import type { GroupTools } from '../../../../src/protocols/coordination/group/tr
 import { ValidatorLifecycle } from '../../../../src/protocols/coordination/group/validator-lifecycle.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { createMemoryLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
-import { MemoryStores } from '../../../../src/testing/memory-stores.ts';
+import { MemoryStores } from '../../../../src/testing/memory-files.ts';
 import { ManualClock } from '../local-tools.ts';
 
 test('a validator that cannot read when it began reports that, and still announces itself', async () => {

@@ -7,7 +7,7 @@ import { OrderedQuotas } from '../../../../src/protocols/coordination/primitives
 import { longestMs, periods } from '../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
 import { calendarOf } from '../../../../src/protocols/infrastructure/limiter/calendar.ts';
 import { differenceOf } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
-import { limiterTerms } from '../../../../src/protocols/infrastructure/limiter/limiter-options.ts';
+import { limiterConfig } from '../../../../src/protocols/infrastructure/limiter/limiter-options.ts';
 import { Limiters } from '../../../../src/protocols/infrastructure/limiter/limiters.ts';
 import type { LimitersTools } from '../../../../src/protocols/infrastructure/tools.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
@@ -96,8 +96,8 @@ test.each([-30, 30])('a node whose clock is off by %d hours begins the right per
 });
 
 test('zones are a conflict, unless they are names of one zone', () => {
-  const terms = (timeZone: string) => ({ id: 'l', strict: false, timeZone });
-  expect(differenceOf(terms('Asia/Kolkata'), terms('Asia/Calcutta'))).toBe('');
-  expect(differenceOf(terms('Asia/Tokyo'), terms('Mars'))).toBe('timeZone is Asia/Tokyo here and Mars there');
-  expect(limiterTerms({ id: 'l', total: 1, timeZone: 'Etc/UTC' })).toEqual(limiterTerms({ id: 'l', total: 1 }));
+  const config = (timeZone: string) => ({ id: 'l', strict: false, timeZone });
+  expect(differenceOf(config('Asia/Kolkata'), config('Asia/Calcutta'))).toBe('');
+  expect(differenceOf(config('Asia/Tokyo'), config('Mars'))).toBe('timeZone is Asia/Tokyo here and Mars there');
+  expect(limiterConfig({ id: 'l', total: 1, timeZone: 'Etc/UTC' })).toEqual(limiterConfig({ id: 'l', total: 1 }));
 });

@@ -9,7 +9,7 @@ import { QuotasReducer } from '../../../../src/protocols/coordination/primitives
 import { TotalsReducer } from '../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
 import type { RateLimiterOptions } from '../../../../src/protocols/infrastructure/limiter/limiter.ts';
 import { Limiters } from '../../../../src/protocols/infrastructure/limiter/limiters.ts';
-import { quotaTerms } from '../../../../src/protocols/infrastructure/limiter/quota-terms.ts';
+import { quotaSizing } from '../../../../src/protocols/infrastructure/limiter/quota-sizing.ts';
 import type { LimitersTools } from '../../../../src/protocols/infrastructure/tools.ts';
 import type { AttemptInfo } from '../../../../src/protocols/messaging/call-policy.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
@@ -390,7 +390,7 @@ describe('strict', () => {
     expect(limiter.tryAcquire({ tokens: 5 }).allowed).toBe(false);
     await settle();
     expect(limiter.status().share).toBe(5);
-    await clock.advance(quotaTerms({ rate: 100, burst: 40 }).lifetimeMs + 5_000);
+    await clock.advance(quotaSizing({ rate: 100, burst: 40 }).lifetimeMs + 5_000);
     expect(limiter.status().share).toBe(0);
     expect(clock.timers).toBe(0);
   });

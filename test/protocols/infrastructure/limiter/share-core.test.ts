@@ -3,22 +3,22 @@ import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { LimitEntry } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
 import { ShareCore, type ShareView, settleMs } from '../../../../src/protocols/infrastructure/limiter/share-core.ts';
-import type { Standing } from '../../../../src/protocols/sharing/shared-entries.ts';
+import type { Liveness } from '../../../../src/protocols/sharing/shared-entries.ts';
 
 const rate = 1_000;
 const node = (name: string): NodeId => name as NodeId;
 const core = (self = 'self') => new ShareCore({ self: node(self), rate, distribution: 'byDemand' });
 
-interface Heard {
+interface ReceivedEntry {
   readonly now: number;
   readonly others?: Readonly<Record<string, Partial<LimitEntry>>>;
   readonly live?: number;
   readonly demand?: number;
-  readonly standing?: Standing;
+  readonly livenessOf?: Liveness;
   readonly reserved?: number;
 }
 
-function view({ now, others = {}, live, demand = rate, standing = 'gone', reserved = 0 }: Heard): ShareView {
+function view({ now, others = {}, live, demand = rate, livenessOf = 'gone', reserved = 0 }: ReceivedEntry): ShareView {
   const entries = Object.entries(others).map(([name, entry]): [NodeId, LimitEntry] => [
     node(name),
     { share: 0, demand: rate, crowded: false, ...entry },
@@ -29,13 +29,13 @@ function view({ now, others = {}, live, demand = rate, standing = 'gone', reserv
     live: live ?? entries.length + 1,
     reserved,
     demand,
-    standing: () => standing,
+    livenessOf: () => livenessOf,
     capacityOf: () => undefined,
   };
 }
 
 /** Has looked after it settled, and taken what it may. */
-function settled(others: NonNullable<Heard['others']>): ShareCore {
+function settled(others: NonNullable<ReceivedEntry['others']>): ShareCore {
   const one = core();
   one.begin(view({ now: 0, others }));
   one.raise(one.look(view({ now: settleMs, others })).allowed);
@@ -87,9 +87,9 @@ test('a claim counts as high as what its node was entitled to in the last five s
 
 test('who is silent keeps its share, who is gone does not', () => {
   const one = settled({ a: { share: 500 } });
-  expect(one.look(view({ now: 1_000, standing: 'silent' })).allowed).toBe(500);
-  expect(one.look(view({ now: 60_000, standing: 'silent' })).allowed).toBe(500);
-  expect(one.look(view({ now: 60_001, standing: 'gone' })).allowed).toBe(rate);
+  expect(one.look(view({ now: 1_000, livenessOf: 'silent' })).allowed).toBe(500);
+  expect(one.look(view({ now: 60_000, livenessOf: 'silent' })).allowed).toBe(500);
+  expect(one.look(view({ now: 60_001, livenessOf: 'gone' })).allowed).toBe(rate);
 });
 
 test('what is reserved is left alone', () => {
@@ -106,7 +106,7 @@ const step = fc.record({
   after: fc.nat(3_000),
   others: fc.dictionary(fc.constantFrom('a', 'b', 'c', 'd'), claim),
   demand: fc.double({ min: 0, max: 1e6, noNaN: true }),
-  standing: fc.constantFrom<Standing>('silent', 'gone', 'live', 'unknown'),
+  livenessOf: fc.constantFrom<Liveness>('silent', 'gone', 'live', 'unknown'),
 });
 
 test('whatever is heard, the share is between nothing and the rate, and never over what it was allowed', () => {
@@ -115,10 +115,10 @@ test('whatever is heard, the share is between nothing and the rate, and never ov
       const one = core();
       one.begin(view({ now: 0, live: 2 }));
       let now = 0;
-      for (const { after, others, demand, standing } of steps) {
+      for (const { after, others, demand, livenessOf } of steps) {
         now += after;
         const before = one.share;
-        const { allowed, lookAgainMs } = one.look(view({ now, others, demand, standing }));
+        const { allowed, lookAgainMs } = one.look(view({ now, others, demand, livenessOf }));
         expect(one.share).toBeLessThanOrEqual(before);
         expect(allowed).toBeGreaterThanOrEqual(one.share);
         expect(allowed).toBeLessThanOrEqual(rate * (1 + 1e-9));

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { MonitorOptions } from '../../../../src/protocols/infrastructure/monitor/monitor.ts';
-import { measureDigest, monitorTerms } from '../../../../src/protocols/infrastructure/monitor/monitor-options.ts';
+import { measureDigest, monitorConfig } from '../../../../src/protocols/infrastructure/monitor/monitor-options.ts';
 
 const fieldsOf = (options: unknown): string[] => {
   try {
-    monitorTerms(options as MonitorOptions);
+    monitorConfig(options as MonitorOptions);
   } catch (error) {
     expect(error).toBeInstanceOf(QuorateError);
     expect((error as QuorateError).code).toBe('INVALID_ARGUMENT');
@@ -16,7 +16,7 @@ const fieldsOf = (options: unknown): string[] => {
 
 describe('options of a monitor', () => {
   test('have defaults', () => {
-    expect(monitorTerms({ id: 'm', metric: 'cpu' })).toEqual({
+    expect(monitorConfig({ id: 'm', metric: 'cpu' })).toEqual({
       id: 'm',
       metric: 'cpu',
       aggregation: 'p95',
@@ -61,8 +61,8 @@ describe('options of a monitor', () => {
     expect(fieldsOf(undefined)).toEqual(['(options)']);
     expect(fieldsOf({})).toEqual(['id', 'metric']);
     expect(fieldsOf({ id: 'm\ud800', metric: 'cpu' })).toEqual(['id']);
-    expect(() => monitorTerms({ id: 'm' } as MonitorOptions)).toThrow('metric must be given');
-    expect(() => monitorTerms(undefined as never)).toThrow('(options) must be an object');
+    expect(() => monitorConfig({ id: 'm' } as MonitorOptions)).toThrow('metric must be given');
+    expect(() => monitorConfig(undefined as never)).toThrow('(options) must be an object');
   });
 
   test('critical is worse than the warning', () => {
@@ -84,7 +84,7 @@ describe('options of a monitor', () => {
 
   test('measurements belong together when metric, agent, window and scope are the same', () => {
     const digest = (options: Partial<MonitorOptions>): string =>
-      measureDigest(monitorTerms({ id: 'm', metric: 'callLatency', ...options }));
+      measureDigest(monitorConfig({ id: 'm', metric: 'callLatency', ...options }));
     expect(digest({ thresholds: { warning: 1 }, aggregation: 'max' })).toBe(digest({}));
     const others = [{ metric: 'cpu' }, { agent: 'a' }, { windowMs: 5_000 }, { scope: 'zone' as const }].map(digest);
     expect(new Set([digest({}), ...others]).size).toBe(5);

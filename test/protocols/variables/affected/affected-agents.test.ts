@@ -6,7 +6,7 @@ import {
   affectedAgents,
   defaultMethod,
   notifyingNodeOf,
-} from '../../../../src/protocols/variables/affected/audience.ts';
+} from '../../../../src/protocols/variables/affected/affected-notifier.ts';
 import type { AffectedAgents } from '../../../../src/protocols/variables/variable-options.ts';
 
 test('ids, criteria in both styles, and either with a method', () => {

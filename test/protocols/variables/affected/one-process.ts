@@ -9,11 +9,11 @@ import type { CallContext } from '../../../../src/protocols/messaging/messaging.
 import { LocalRegistry } from '../../../../src/protocols/registry/local-registry.ts';
 import type { Registration } from '../../../../src/protocols/registry/registry.ts';
 import {
-  Audience,
-  type AudienceOptions,
-  type AudienceTools,
-} from '../../../../src/protocols/variables/affected/audience.ts';
-import type { News } from '../../../../src/protocols/variables/affected/notice-queue.ts';
+  AffectedNotifier,
+  type AffectedNotifierOptions,
+  type AffectedNotifierTools,
+} from '../../../../src/protocols/variables/affected/affected-notifier.ts';
+import type { ValueChange } from '../../../../src/protocols/variables/affected/notice-queue.ts';
 import type { VariableNotice } from '../../../../src/protocols/variables/variables.ts';
 
 const self = 'me' as NodeId;
@@ -23,9 +23,9 @@ export class OneProcess {
   readonly errors: string[] = [];
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
-  readonly #tools: AudienceTools;
+  readonly #tools: AffectedNotifierTools;
   definers: readonly NodeId[] = [self];
-  present: News | undefined = { value: 0, agreed: false };
+  present: ValueChange | undefined = { value: 0, agreed: false };
 
   constructor() {
     const { clock } = this.world;
@@ -61,8 +61,8 @@ export class OneProcess {
     };
   }
 
-  open(affects: AudienceOptions['affects']) {
-    return new Audience(this.#tools, {
+  open(affects: AffectedNotifierOptions['affects']) {
+    return new AffectedNotifier(this.#tools, {
       name: 'temperature',
       affects,
       definers: () => this.definers,

@@ -19,14 +19,14 @@ const session = v.object({
 });
 const content = v.object({ bootedAt: v.number(), sessions: v.array(session) });
 
-export type KeptSession = v.InferOutput<typeof session>;
+export type SavedSession = v.InferOutput<typeof session>;
 
 /** The tolerance when comparing boot times, because the wall clock may have been adjusted. */
 const clockErrorMs = 10_000;
 /** Identifies the current boot. After a reboot, the saved process ids belong to other processes. */
 const bootedAt = (): number => Date.now() - uptime() * 1_000;
 
-export class KeptSessions {
+export class SessionFile {
   readonly #file: string;
   #last = '';
 
@@ -35,7 +35,7 @@ export class KeptSessions {
   }
 
   /** Returns the saved sessions. Returns none if the file is missing or damaged, or if the machine has rebooted. */
-  read(): readonly KeptSession[] {
+  read(): readonly SavedSession[] {
     try {
       const found = v.parse(content, JSON.parse(readFileSync(this.#file, 'utf8')));
       return Math.abs(found.bootedAt - bootedAt()) < clockErrorMs ? found.sessions : [];
@@ -46,7 +46,7 @@ export class KeptSessions {
   }
 
   /** Saves the sessions, unless they are unchanged. */
-  write(sessions: readonly KeptSession[]): void {
+  write(sessions: readonly SavedSession[]): void {
     const text = JSON.stringify(sessions);
     if (text === this.#last) return;
     this.#last = text;

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { KeptSessions } from '../../../src/integrations/sessions/kept-sessions.ts';
+import { SessionFile } from '../../../src/integrations/sessions/session-file.ts';
 
 test('a link in the place of the temporary file is not followed', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-sessions-'));
@@ -11,6 +11,6 @@ test('a link in the place of the temporary file is not followed', () => {
   writeFileSync(precious, 'x');
   symlinkSync(precious, `${file}.new`);
   const sessions = [{ agent: 'a', claims: [], lost: [] }];
-  new KeptSessions(file).write(sessions);
-  expect([readFileSync(precious, 'utf8'), new KeptSessions(file).read()]).toEqual(['x', sessions]);
+  new SessionFile(file).write(sessions);
+  expect([readFileSync(precious, 'utf8'), new SessionFile(file).read()]).toEqual(['x', sessions]);
 });

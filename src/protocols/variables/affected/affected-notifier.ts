@@ -16,22 +16,22 @@ import type { Registry, RegistryEvent } from '../../registry/registry.ts';
 import { ownerOf } from '../../sharing/owner.ts';
 import { type AffectedAgents, areIds, hasMethod } from '../variable-options.ts';
 import type { VariableWrite } from '../variables.ts';
-import type { News } from './notice-queue.ts';
+import type { ValueChange } from './notice-queue.ts';
 import { NoticeSender, type SenderTools } from './notice-sender.ts';
 
-export interface AudienceTools extends SenderTools {
+export interface AffectedNotifierTools extends SenderTools {
   readonly self: NodeId;
   readonly registry: Pick<Registry<unknown>, 'query' | 'watch'>;
 }
 
-export interface AudienceOptions {
+export interface AffectedNotifierOptions {
   /** The name of the variable. */
   readonly name: string;
   readonly affects: AffectedAgents;
   /** Returns the live nodes that currently have the definition, possibly including this one. */
   readonly definers: () => readonly NodeId[];
   /** Returns the value to send to a new agent, or to one taken over from another node. Undefined if never set. */
-  readonly present: () => News | undefined;
+  readonly present: () => ValueChange | undefined;
 }
 
 export type Acknowledgements = Pick<VariableWrite<unknown>, 'acknowledged' | 'unacknowledged'>;
@@ -51,17 +51,17 @@ interface Listener {
 /** The delay before a failed registry watch is restarted, in milliseconds. */
 const againMs = 1_000;
 
-export class Audience {
-  readonly #tools: AudienceTools;
-  readonly #options: AudienceOptions;
+export class AffectedNotifier {
+  readonly #tools: AffectedNotifierTools;
+  readonly #options: AffectedNotifierOptions;
   readonly #affected: Affected;
   readonly #agents = new Map<AgentId, Listener>();
   /** The last notice sent to each departed agent. It may still arrive, and be stale when the agent returns. */
-  readonly #remembered = new Map<AgentId, News>();
+  readonly #remembered = new Map<AgentId, ValueChange>();
   readonly #over = new AbortController();
 
   /** Sends the current value to the matching agents, and starts watching for more. Throws `INVALID_CRITERIA`. */
-  constructor(tools: AudienceTools, options: AudienceOptions) {
+  constructor(tools: AffectedNotifierTools, options: AffectedNotifierOptions) {
     this.#tools = tools;
     this.#options = options;
     this.#affected = affectedAgents(options.affects);
@@ -75,7 +75,7 @@ export class Audience {
   }
 
   /** Sends a change to the agents assigned to this node: in the background, in order, at least once. Never throws. */
-  notify(news: News): void {
+  notify(news: ValueChange): void {
     for (const { sender } of this.#agents.values()) if (sender.mine) sender.send(news);
   }
 
@@ -86,7 +86,7 @@ export class Audience {
    * An agent that is named by id but not registered is listed as unacknowledged.
    */
   notifyAndWait(
-    news: News,
+    news: ValueChange,
     { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
   ): Promise<Acknowledgements> {
     this.#addAll();

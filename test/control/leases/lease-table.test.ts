@@ -1,10 +1,10 @@
 /** The leases of one node, on a clock that the test moves. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { LeaseKeeper } from '../../../src/control/leases/keeper.ts';
+import { LeaseTable } from '../../../src/control/leases/lease-table.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 
 let mesh: Mesh;
-let keeper: LeaseKeeper;
+let table: LeaseTable;
 let now: number;
 const timers = new Map<() => void, number>();
 const clock = {
@@ -21,7 +21,7 @@ function pass(ms: number): void {
 beforeEach(async () => {
   mesh = await createMesh();
   now = 0;
-  keeper = new LeaseKeeper(mesh.id, clock, { leases: 3, bytes: 1_000 });
+  table = new LeaseTable(mesh.id, clock, { leases: 3, bytes: 1_000 });
 });
 afterEach(async () => {
   await mesh.stop();
@@ -30,26 +30,26 @@ afterEach(async () => {
 
 const terms = { leaseMs: 1_000, signal: new AbortController().signal };
 const jobs = () => mesh.coordination.tasks('jobs');
-const take = async () => (await keeper.lease(terms, () => jobs().take()))?.lease.lease as string;
+const take = async () => (await table.lease(terms, () => jobs().take()))?.lease.lease as string;
 const lock = async (name: string) =>
-  (await keeper.lease(terms, () => mesh.coordination.lock(name)))?.lease.lease as string;
+  (await table.lease(terms, () => mesh.coordination.lock(name)))?.lease.lease as string;
 const lost = (reason: string) => ({ code: 'GRANT_LOST', data: { reason } });
 
 it('keeps a lock while it is renewed, and frees it a lease after the last renewal', async () => {
   const lease = await lock('door');
   for (let times = 0; times < 5; times++) {
     pass(999);
-    expect(await keeper.act({ lease, action: 'renew' })).toEqual({ expiresInMs: 1_000 });
+    expect(await table.act({ lease, action: 'renew' })).toEqual({ expiresInMs: 1_000 });
   }
   await expect(mesh.coordination.lock('door', { wait: false })).rejects.toMatchObject({ code: 'TIMED_OUT' });
   pass(1_000);
   await mesh.coordination.lock('door');
-  await expect(keeper.act({ lease, action: 'renew' })).rejects.toMatchObject(lost('expired'));
-  await expect(keeper.act({ lease, action: 'release' })).rejects.toMatchObject(lost('expired'));
+  await expect(table.act({ lease, action: 'renew' })).rejects.toMatchObject(lost('expired'));
+  await expect(table.act({ lease, action: 'release' })).rejects.toMatchObject(lost('expired'));
 });
 
 it('promises a lock for no longer than the node has it', async () => {
-  const held = await keeper.lease({ ...terms, leaseMs: 60_000 }, () => mesh.coordination.lock('door'));
+  const held = await table.lease({ ...terms, leaseMs: 60_000 }, () => mesh.coordination.lock('door'));
   expect(held?.lease.expiresInMs).toBeLessThan(10_000);
 });
 
@@ -57,13 +57,13 @@ it('passes the task of a silent client on with its note, and refuses the late re
   await jobs().add({ key: 'a', input: 1, attempts: 1 });
   const lease = await take();
   pass(999);
-  await keeper.act({ lease, action: 'progress', value: 'half' });
+  await table.act({ lease, action: 'progress', value: 'half' });
   pass(999);
-  await keeper.act({ lease, action: 'renew' });
+  await table.act({ lease, action: 'renew' });
   pass(1_000);
   const next = await jobs().take();
   expect(next).toMatchObject({ note: 'half', failures: 0 });
-  await expect(keeper.act({ lease, action: 'finish', value: 'late' })).rejects.toMatchObject(lost('expired'));
+  await expect(table.act({ lease, action: 'finish', value: 'late' })).rejects.toMatchObject(lost('expired'));
   await next?.finish('in time');
   expect(await jobs().result('a')).toBe('in time');
 });
@@ -83,19 +83,19 @@ it.each(['finish', 'fail', 'release'] as const)(
     await jobs().add({ key: 'a', input: 1 });
     const lease = await take();
     const act = { lease, action, value: 'first' };
-    await Promise.all([keeper.act(act), keeper.act(act)]);
-    await keeper.act({ ...act, value: 'second' });
+    await Promise.all([table.act(act), table.act(act)]);
+    await table.act({ ...act, value: 'second' });
     const expected = { finish: { result: 'first' }, fail: { error: 'first', failures: 1 }, release: { note: 'first' } };
     expect(await jobs().get('a')).toMatchObject(expected[action]);
-    await expect(keeper.act({ lease, action: 'renew' })).rejects.toMatchObject(lost('released'));
+    await expect(table.act({ lease, action: 'renew' })).rejects.toMatchObject(lost('released'));
   },
 );
 
 it('leaves a task with its client if the note to give it back with is too large', async () => {
   await jobs().add({ key: 'a', input: 1 });
   const lease = await take();
-  await expect(keeper.act({ lease, action: 'release', value: 'x'.repeat(5_000) })).rejects.toThrow('A note');
-  await keeper.act({ lease, action: 'finish' });
+  await expect(table.act({ lease, action: 'release', value: 'x'.repeat(5_000) })).rejects.toThrow('A note');
+  await table.act({ lease, action: 'finish' });
   expect(await jobs().get('a')).toMatchObject({ state: 'done' });
 });
 
@@ -104,13 +104,13 @@ it('says so when the task was cancelled', async () => {
   const lease = await take();
   await jobs().cancel('a');
   for (const action of ['progress', 'renew', 'finish'] as const)
-    await expect(keeper.act({ lease, action, value: 1 })).rejects.toMatchObject(lost('withdrawn'));
+    await expect(table.act({ lease, action, value: 1 })).rejects.toMatchObject(lost('withdrawn'));
 });
 
 it('gives back what arrives after its client has gone, without counting a loss', async () => {
   await jobs().add({ key: 'a', input: 1, maxLosses: 1, backoffMs: 0 });
   const signal = AbortSignal.abort(new Error('gone'));
-  await expect(keeper.lease({ ...terms, signal }, () => jobs().take())).rejects.toThrow('gone');
+  await expect(table.lease({ ...terms, signal }, () => jobs().take())).rejects.toThrow('gone');
   expect(await jobs().take()).toMatchObject({ key: 'a', failures: 0 });
 });
 
@@ -119,11 +119,11 @@ it('bounds the leases, counting those that wait, and what it remembers', async (
   await lock('b');
   const waiting = lock('a');
   await expect(lock('c')).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED', data: { limit: 'leases' } });
-  await keeper.act({ lease: first, action: 'release' });
+  await table.act({ lease: first, action: 'release' });
   await waiting;
-  await keeper.act({ lease: first, action: 'release' });
-  for (const name of ['c', 'd', 'e']) await keeper.act({ lease: await lock(name), action: 'release' });
-  await expect(keeper.act({ lease: first, action: 'release' })).rejects.toMatchObject(lost('unknown'));
+  await table.act({ lease: first, action: 'release' });
+  for (const name of ['c', 'd', 'e']) await table.act({ lease: await lock(name), action: 'release' });
+  await expect(table.act({ lease: first, action: 'release' })).rejects.toMatchObject(lost('unknown'));
 });
 
 it('bounds the inputs that it holds, also for requests that were waiting', async () => {
@@ -133,6 +133,6 @@ it('bounds the inputs that it holds, also for requests that were waiting', async
   expect(outcomes.filter(({ status }) => status === 'rejected')).toMatchObject([
     { reason: { data: { limit: 'leased-bytes' } } },
   ]);
-  for (const one of outcomes) if (one.status === 'fulfilled') await keeper.act({ lease: one.value, action: 'finish' });
+  for (const one of outcomes) if (one.status === 'fulfilled') await table.act({ lease: one.value, action: 'finish' });
   expect(await take()).toBeDefined();
 });

@@ -26,7 +26,7 @@ export function ownerOfOutbox(queue: string): NodeId | undefined {
   return node !== undefined && isNodeId(node) ? node : undefined;
 }
 
-export interface KeptMessage<Item> {
+export interface StoredMessage<Item> {
   /** The message number followed by a random suffix, so that no other node can claim the key first. */
   readonly key: string;
   readonly number: MessageNumber;
@@ -37,7 +37,7 @@ export interface KeptMessage<Item> {
   readonly keptAt: number;
 }
 
-export interface KeptMessagesParts<Item> {
+export interface OutboxStoreParts<Item> {
   readonly tasks: Tasks<Item>;
   readonly owner: NodeId;
   /** Validates a stored item. The owner may be malicious, and may have stored anything. */
@@ -51,13 +51,13 @@ export interface KeptMessagesParts<Item> {
    * Called for each stored message, in order. `isOver` means that the zone has removed the message, although an earlier
    * process may not have sent it.
    */
-  readonly onKept: (message: KeptMessage<Item>, isOver: boolean) => void;
+  readonly onStored: (message: StoredMessage<Item>, isOver: boolean) => void;
   /** Resolves when the record of ended messages is on disk. */
   readonly settled: () => Promise<void>;
 }
 
 interface Addition<Item> extends PromiseWithResolvers<void> {
-  readonly message: KeptMessage<Item>;
+  readonly message: StoredMessage<Item>;
   readonly input: Item;
   readonly bytes: number;
   /** Monotonic time of the call to `add`. */
@@ -76,8 +76,8 @@ const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 const hasEnded: ReadonlySet<string> = new Set(['done', 'failed', 'cancelled']);
 
-export class KeptMessages<Item> {
-  readonly #parts: KeptMessagesParts<Item>;
+export class OutboxStore<Item> {
+  readonly #parts: OutboxStoreParts<Item>;
   readonly #stopping = new AbortController();
   #count = 0;
   #isRead = false;
@@ -89,7 +89,7 @@ export class KeptMessages<Item> {
   #adding: Promise<void> | undefined;
   #removing: Promise<void> | undefined;
 
-  constructor(parts: KeptMessagesParts<Item>) {
+  constructor(parts: OutboxStoreParts<Item>) {
     this.#parts = parts;
   }
 
@@ -122,7 +122,7 @@ export class KeptMessages<Item> {
   }
 
   /** Asks the zone whether the message is still stored. Rejects like any read. */
-  async isKept(key: string): Promise<boolean> {
+  async isStored(key: string): Promise<boolean> {
     const task = await this.#parts.tasks.get(key, { signal: this.#stopping.signal });
     return task !== undefined && !hasEnded.has(task.state);
   }
@@ -185,8 +185,8 @@ export class KeptMessages<Item> {
   }
 
   async #read(): Promise<void> {
-    const { tasks, owner, isItem, outline, mayBeOpen, onKept } = this.#parts;
-    const found: (KeptMessage<Item> & { readonly isOver: boolean })[] = [];
+    const { tasks, owner, isItem, outline, mayBeOpen, onStored } = this.#parts;
+    const found: (StoredMessage<Item> & { readonly isOver: boolean })[] = [];
     const listed = tasks.list({ largeValues: false, signal: this.#stopping.signal });
     for await (const { key, input, state, addedBy, addedAt } of listed) {
       const [, epoch, count] = /^(\d{1,16})\.(\d{1,16})\./.exec(key) ?? [];
@@ -202,11 +202,11 @@ export class KeptMessages<Item> {
       } else if (!isOver) this.remove(key);
     }
     this.#isRead = true;
-    for (const message of found.sort((a, b) => compareNumbers(a.number, b.number))) onKept(message, message.isOver);
+    for (const message of found.sort((a, b) => compareNumbers(a.number, b.number))) onStored(message, message.isOver);
   }
 
   async #add(): Promise<void> {
-    const { tasks, onKept } = this.#parts;
+    const { tasks, onStored } = this.#parts;
     let bytes = 0;
     const isOver = (one: Addition<Item>, at: number): boolean => {
       bytes += one.bytes;
@@ -219,12 +219,12 @@ export class KeptMessages<Item> {
       await tasks.add(added, { signal: this.#stopping.signal });
     } catch (error) {
       if (isQuorateError(error, 'UNKNOWN_OUTCOME')) for (const one of part) one.isSent = true;
-      if (!isRetryable(error) || isRival(error))
+      if (!isRetryable(error) || isSplitBrain(error))
         for (const { reject } of this.#additions.splice(0, part.length)) reject(error);
       throw error;
     }
     for (const { message, resolve } of this.#additions.splice(0, part.length)) {
-      onKept(message, false);
+      onStored(message, false);
       resolve();
     }
   }
@@ -270,7 +270,8 @@ export class KeptMessages<Item> {
 }
 
 /** Returns whether the zone has two rival validator groups. Retrying is useless until they are merged. */
-const isRival = (error: unknown): boolean => isQuorateError(error, 'REJECTED') && error.data['reason'] === 'two-groups';
+const isSplitBrain = (error: unknown): boolean =>
+  isQuorateError(error, 'REJECTED') && error.data['reason'] === 'two-groups';
 
 const notTried = (cause: QuorateError): QuorateError =>
   new QuorateError(

@@ -18,7 +18,7 @@ export interface FeedView {
   show(author: NodeId): void;
 }
 
-export interface LivingFeedsParts {
+export interface LiveNodeFeedsParts {
   readonly store: StoreName;
   readonly feeds: Feeds;
   readonly membership: Membership;
@@ -33,12 +33,12 @@ export interface LivingFeedsParts {
   readonly forget: (author: NodeId) => void;
 }
 
-export class LivingFeeds {
+export class LiveNodeFeeds {
   readonly pace: EntryPace;
-  readonly #parts: LivingFeedsParts;
+  readonly #parts: LiveNodeFeedsParts;
   #unsubscribe: readonly (() => void)[] = [];
 
-  constructor(parts: LivingFeedsParts) {
+  constructor(parts: LiveNodeFeedsParts) {
     this.#parts = parts;
     const look = (author: NodeId, keys: readonly string[]): void => {
       if (this.#update(author) && keys.length > 0) parts.take(author, keys);

@@ -6,7 +6,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { type Act, leaseLost, newLeaseId, type Renewal, readLeaseId, type Subject } from './lease.ts';
+import { type LeaseRequest, leaseLost, newLeaseId, type Renewal, readLeaseId, type Subject } from './lease.ts';
 
 type Coordination = Mesh['coordination'];
 type Task = NonNullable<Awaited<ReturnType<ReturnType<Coordination['tasks']>['take']>>>;
@@ -20,7 +20,7 @@ export interface Bounds {
   readonly bytes: number;
 }
 
-export interface Terms extends Pick<Subject, 'queue' | 'scope'> {
+export interface LeaseOptions extends Pick<Subject, 'queue' | 'scope'> {
   readonly leaseMs: number;
   /** Aborts when the client has gone. */
   readonly signal: AbortSignal;
@@ -41,11 +41,11 @@ interface Entry {
 }
 
 /** How a lease ended: by its holder's action, whose repeats share the outcome, or by a loss. */
-type End = { readonly action: Act['action']; readonly outcome: Promise<void> } | { readonly loss: unknown };
+type End = { readonly action: LeaseRequest['action']; readonly outcome: Promise<void> } | { readonly loss: unknown };
 
 const isTask = (thing: Leasable): thing is Task => 'finish' in thing;
 
-export class LeaseKeeper {
+export class LeaseTable {
   readonly #node: string;
   readonly #clock: Pick<Clock, 'after'>;
   readonly #bounds: Bounds;
@@ -62,7 +62,7 @@ export class LeaseKeeper {
 
   /** Starts a lease on what `acquire` returns. Throws `LIMIT_EXCEEDED` if the node holds too much. */
   async lease<Thing extends Leasable>(
-    { leaseMs, signal, ...place }: Terms,
+    { leaseMs, signal, ...place }: LeaseOptions,
     acquire: () => Promise<Thing | undefined>,
   ): Promise<Leased<Thing> | undefined> {
     this.#assertRoom();
@@ -91,7 +91,7 @@ export class LeaseKeeper {
   }
 
   /** Does what the holder asks. Throws `GRANT_LOST` if the lease has ended, unless this repeats what ended it. */
-  async act(act: Act): Promise<Renewal | undefined> {
+  async act(act: LeaseRequest): Promise<Renewal | undefined> {
     const { lease, action, value } = act;
     const entry = this.#held.get(lease);
     if (entry === undefined) return this.#repeat(act);
@@ -113,7 +113,7 @@ export class LeaseKeeper {
     return action === 'progress' ? renewal : this.act({ lease, action });
   }
 
-  async #repeat({ lease, action }: Act): Promise<undefined> {
+  async #repeat({ lease, action }: LeaseRequest): Promise<undefined> {
     const end = this.#ended.get(lease);
     if (end === undefined) throw leaseLost(readLeaseId(lease), 'unknown');
     if ('loss' in end) throw end.loss;
@@ -133,7 +133,7 @@ export class LeaseKeeper {
     return { expiresInMs: isTask(thing) ? leaseMs : Math.min(leaseMs, Math.floor(thing.leaseLeftMs)) };
   }
 
-  async #conclude(entry: Entry, action: Act['action'], conclude: () => Promise<void>): Promise<undefined> {
+  async #conclude(entry: Entry, action: LeaseRequest['action'], conclude: () => Promise<void>): Promise<undefined> {
     const outcome = Promise.withResolvers<void>();
     // First, because releasing a grant aborts its signal, which would count as a loss.
     this.#end(entry, { action, outcome: outcome.promise });

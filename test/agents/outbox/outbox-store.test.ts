@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { KeptMessages } from '../../../src/agents/outbox/kept-messages.ts';
+import { OutboxStore } from '../../../src/agents/outbox/outbox-store.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
@@ -13,14 +13,14 @@ async function reportedFor(error: Error): Promise<string[]> {
     throw error;
   };
   const onError = (_: unknown, where: string): void => void reported.push(where);
-  const messages = new KeptMessages<unknown>({
+  const messages = new OutboxStore<unknown>({
     tasks: { list: fail, cancel: fail } as unknown as Tasks<unknown>,
     owner: createIdentity().id,
     isItem: () => true,
     outline: (item) => item,
     mayBeOpen: () => true,
     tools: { epoch: 1, clock: new ManualClock(), rng: seededRng(1), timeoutMs: 1_000, onError },
-    onKept: () => undefined,
+    onStored: () => undefined,
     settled: async () => undefined,
   });
   messages.start();

@@ -12,12 +12,12 @@ const longestLifetimeMs = 250;
 /** Agreement takes a few milliseconds on one machine, and tens of milliseconds over a wide area. */
 export const leastLifetimeMs = 25;
 
-export interface QuotaTerms {
+export interface QuotaSizing {
   readonly lifetimeMs: number;
   readonly capacity: number;
 }
 
-export function quotaTerms({ rate, burst }: { readonly rate: number; readonly burst: number }): QuotaTerms {
+export function quotaSizing({ rate, burst }: { readonly rate: number; readonly burst: number }): QuotaSizing {
   const lifetimeMs = Math.min(longestLifetimeMs, (burst / (2 * rate)) * 1_000);
   return { lifetimeMs, capacity: Math.max(1, Math.floor(burst - (rate * lifetimeMs) / 1_000)) };
 }

@@ -5,8 +5,8 @@ import { messageOf } from '../../base/errors.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
-import { act } from './acts.ts';
-import { short } from './known.ts';
+import { act } from './actions.ts';
+import { short } from './local-state.ts';
 import type { Agreement, Hold, Overview, QueueRow, TaskRow } from './overview.ts';
 import { readRuns } from './runs.ts';
 import { readSchedules } from './schedules.ts';
@@ -45,15 +45,15 @@ export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [
 /** Reads the locks, claims, queues, runs and schedules. Rejects if the validators do not answer. */
 export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
   const { coordination } = mesh;
-  const patience = { timeoutMs, signal };
+  const waitOptions = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.
-  const cheaply = { ...patience, consistency: 'local' } as const;
+  const cheaply = { ...waitOptions, consistency: 'local' } as const;
   const [claims, grants, found, runs, schedules] = await Promise.all([
     coordination.claims(cheaply),
     coordination.held({ limit: maxHolds, ...cheaply }),
     coordination.queues(cheaply),
-    readRuns(mesh, patience),
-    readSchedules(mesh, patience),
+    readRuns(mesh, waitOptions),
+    readSchedules(mesh, waitOptions),
   ]);
   const queues: QueueRow[] = [];
   // Queues that are well must not hide one that needs a person.

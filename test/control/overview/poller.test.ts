@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { gatherFacts } from '../../../src/control/facts.ts';
-import { watchOverview } from '../../../src/control/overview/board.ts';
+import { watchOverview } from '../../../src/control/overview/poller.ts';
 import { createMesh } from '../../../src/index.ts';
 
 it('shows a poll that fails as a concern, until it succeeds again', async () => {

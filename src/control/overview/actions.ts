@@ -1,5 +1,5 @@
 /** Builds the actions that the user can take, both as an operation and as the equivalent command. */
-import type { Act } from './overview.ts';
+import type { Action } from './overview.ts';
 
 /**
  * Quotes a word for a shell, and replaces control characters. Names come from other nodes, and users paste these
@@ -19,8 +19,8 @@ export function act(
     asks,
     warning,
     flags = {},
-  }: Pick<Act, 'asks' | 'warning'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
-): Act {
+  }: Pick<Action, 'asks' | 'warning'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
+): Action {
   const words = [...Object.values(input), ...(asks === undefined ? [] : [asks.toUpperCase()])].map(quoted);
   const options = Object.entries(flags).flatMap(([name, value]) => [
     `--${name}`,
@@ -38,12 +38,12 @@ export function act(
   };
 }
 
-/** Returns the two answers to one question of a run. A node or validators of an earlier release give it no id. */
+/** Returns the two answers to one question of a run. */
 export function approvalsOf(
   run: string,
-  { id, name }: { readonly id?: string | undefined; readonly name: string },
-): readonly [approve: Act, reject: Act] {
-  const input = { id: run, name: id ?? name };
+  question: { readonly id: string },
+): readonly [approve: Action, reject: Action] {
+  const input = { id: run, name: question.id };
   return [
     act('Approve', 'workflows approve', input),
     act('Reject', 'workflows approve', input, { flags: { reject: true } }),
@@ -51,9 +51,9 @@ export function approvalsOf(
 }
 
 /** Returns the action that answers one question of a task. */
-export function answerTo(queue: string, key: string, question: string | undefined): Act {
+export function answerTo(queue: string, key: string, question: string | undefined): Action {
   return act('Answer', 'tasks answer', { queue, key }, { asks: 'answer', flags: question ? { question } : {} });
 }
 
-export const cancellingOf = (id: string): Act =>
+export const cancellingOf = (id: string): Action =>
   act('Cancel', 'workflows cancel', { id }, { warning: 'Cancel the run, and undo its steps?' });

@@ -12,7 +12,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';
-import { nothingHeld, readAgreement, readHeld } from './agreed.ts';
+import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { CallLog } from './call-log.ts';
 import { concernOf, concernsOf, workUnread } from './concerns.ts';
 import {
@@ -25,7 +25,7 @@ import {
   nodeOf,
   storageOf,
   VariableReader,
-} from './known.ts';
+} from './local-state.ts';
 import type { Concern, Hold, Overview, Part } from './overview.ts';
 
 const lookMs = 1_000;
@@ -36,16 +36,16 @@ const stepMs = 10_000;
 
 type Changes = Partial<Overview>;
 
-const boards = new WeakMap<Mesh, Board>();
+const pollers = new WeakMap<Mesh, OverviewPoller>();
 
 /** Yields all parts of the overview, and then the parts that change, until `signal` aborts. */
 export async function* watchOverview(mesh: Mesh, facts: Facts, signal: AbortSignal): AsyncGenerator<Changes, void> {
-  const board = boards.get(mesh) ?? new Board(mesh, facts);
-  boards.set(mesh, board);
-  yield* board.watch(signal);
+  const poller = pollers.get(mesh) ?? new OverviewPoller(mesh, facts);
+  pollers.set(mesh, poller);
+  yield* poller.watch(signal);
 }
 
-class Board {
+class OverviewPoller {
   readonly #mesh: Mesh;
   readonly #facts: Facts;
   readonly #watchers = new Set<(part: Part) => void>();

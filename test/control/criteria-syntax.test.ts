@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../src/base/errors.ts';
-import { parseTerms } from '../../src/control/terms.ts';
+import { parseTerms } from '../../src/control/criteria-syntax.ts';
 
 describe('criteria as typed', () => {
   it.each([

@@ -6,7 +6,7 @@ import { invocation, isLoopback } from '../../control/shell/join-line.ts';
 import { readNetworkKey } from '../../control/shell/network-key.ts';
 import { resolveOptions } from '../../node/resolve-options.ts';
 
-export interface Joining {
+export interface JoinSettings {
   readonly listen?: readonly string[];
   readonly bootstrap?: readonly string[];
   /** An absolute path. */
@@ -18,7 +18,7 @@ export interface Joining {
  * another is given. Throws if a node could not start with the result. Throws `INVALID_ARGUMENT` if the mesh would be
  * reachable from other machines without a key.
  */
-export function joiningAfter(before: Joining, told: Joining): Joining {
+export function joiningAfter(before: JoinSettings, told: JoinSettings): JoinSettings {
   const { networkKeyFile = before.networkKeyFile } = told;
   const { listen, bootstrap } = (told.listen ?? told.bootstrap) ? told : before;
   const addresses = given({ listen, bootstrap });
@@ -34,7 +34,7 @@ export function joiningAfter(before: Joining, told: Joining): Joining {
 }
 
 /** Converts the settings to flags for `quorate up`. */
-export function optionsOf({ listen, bootstrap, networkKeyFile }: Joining): readonly string[] {
+export function optionsOf({ listen, bootstrap, networkKeyFile }: JoinSettings): readonly string[] {
   return [
     ...(listen === undefined ? [] : ['--listen', ...listen]),
     ...(bootstrap === undefined ? [] : ['--bootstrap', ...bootstrap]),

@@ -16,8 +16,8 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import type { Lock } from '../../protocols/coordination/primitives/grants/grants.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { outboxOf, ownerOfOutbox } from './kept-messages.ts';
 import { awayMs, type MeshOutbox } from './mesh-outbox.ts';
+import { outboxOf, ownerOfOutbox } from './outbox-store.ts';
 
 const lookMs = 60_000;
 /** Maximum numbers of outboxes to track and to take over. Members can invent nodes, so any excess has to wait. */
@@ -26,7 +26,7 @@ const maxTaken = 64;
 /** Time that messages in flight get before this node releases the lock, in milliseconds. It can delay shutdown. */
 const finishMs = 10_000;
 
-export interface LeftOutboxesParts {
+export interface OrphanedOutboxesParts {
   readonly coordination: Pick<Coordination, 'queues' | 'lock'>;
   readonly tools: Pick<CoordinationTools, 'self' | 'zone' | 'clock' | 'onError'>;
   readonly entries: Pick<SharedEntries, 'nodes' | 'onNodes' | 'zoneOf'>;
@@ -39,15 +39,15 @@ interface Taken {
   readonly lock: Lock;
 }
 
-export class LeftOutboxes {
-  readonly #parts: LeftOutboxesParts;
+export class OrphanedOutboxes {
+  readonly #parts: OrphanedOutboxesParts;
   /** For each absent node, the monotonic time at which it was first seen to be absent. */
   readonly #away = new Map<NodeId, number>();
   readonly #taken = new Map<NodeId, Taken>();
   #isStopped = false;
   readonly #unsubscribe: readonly (() => void)[];
 
-  constructor(parts: LeftOutboxesParts) {
+  constructor(parts: OrphanedOutboxesParts) {
     this.#parts = parts;
     const { tools, entries } = parts;
     // The read fails while the zone has no quorum. The next poll tries again.

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
-import { LeftOutboxes, type LeftOutboxesParts } from '../../../src/agents/outbox/left-outboxes.ts';
 import type { MeshOutbox } from '../../../src/agents/outbox/mesh-outbox.ts';
+import { OrphanedOutboxes, type OrphanedOutboxesParts } from '../../../src/agents/outbox/orphaned-outboxes.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
@@ -20,13 +20,13 @@ const failing = (error: Error) => () => Promise.reject(error);
 async function takenAfter(
   minutes: number,
   left: readonly NodeId[],
-  overrides: Partial<LeftOutboxesParts['coordination']> = {},
+  overrides: Partial<OrphanedOutboxesParts['coordination']> = {},
 ): Promise<readonly NodeId[]> {
   const clock = new ManualClock();
   const taken: NodeId[] = [];
   const tasks = { waiting: 0, ready: 1, running: 0, asking: 0, done: 0, failed: 0, cancelled: 0 };
   const lock = { signal: new AbortController().signal, release: async () => undefined } as unknown as Lock;
-  const parts: LeftOutboxesParts = {
+  const parts: OrphanedOutboxesParts = {
     coordination: {
       queues: async () => left.map((node) => ({ queue: `zone/z/outbox/${node}`, tasks })),
       lock: async () => lock,
@@ -43,7 +43,7 @@ async function takenAfter(
       } as unknown as MeshOutbox;
     },
   };
-  const outboxes = new LeftOutboxes(parts);
+  const outboxes = new OrphanedOutboxes(parts);
   for (let passed = 0; passed < minutes; passed++) {
     clock.turn(minute);
     await new Promise(setImmediate);

@@ -35,34 +35,34 @@ const endsStep = ({ type }: UIMessageChunk): boolean => ['finish-step', 'start-s
 const isSame = (one: Step, other: Step | undefined): boolean =>
   one.text === other?.text && one.tools.size === other.tools.size && one.tools.isSubsetOf(other.tools);
 
-export class RetoldAnswer {
+export class ReplayedAnswer {
   /** What the page has. The first holds what precedes the first `start-step`. */
   readonly #shown: Step[] = [emptyStep()];
   /** The steps of a new attempt, until it has caught up with the page. */
-  #retold: Step[] | undefined;
+  #replayed: Step[] | undefined;
   /** The parts that a reset has taken from the page, in order, until they are sent again. */
   #owed: Written[] = [];
   /** As JSON: the kept parts that the new attempt has not repeated, and how often the page has each. */
   #kept = new Map<string, number>();
 
   restart(): void {
-    this.#retold = [emptyStep()];
+    this.#replayed = [emptyStep()];
   }
 
   /** Whether the page has all of the current attempt, and nothing else. */
   get isLevel(): boolean {
-    return this.#retold === undefined;
+    return this.#replayed === undefined;
   }
 
   /** Returns the chunks to send, or undefined if the new attempt contradicts what the page cannot take back. */
   take(chunk: UIMessageChunk): UIMessageChunk[] | undefined {
-    const retold = this.#retold;
-    if (retold === undefined || chunk.type === 'error') return this.#goOn(chunk);
-    if (this.#shown.length === 1) return this.#takeBeforeSteps(retold, chunk);
-    note(retold, chunk);
-    if (retold.length < this.#shown.length) return [];
-    if (!retold.slice(0, -1).every((step, at) => isSame(step, this.#shown[at]))) return undefined;
-    this.#retold = undefined;
+    const replayed = this.#replayed;
+    if (replayed === undefined || chunk.type === 'error') return this.#goOn(chunk);
+    if (this.#shown.length === 1) return this.#takeBeforeSteps(replayed, chunk);
+    note(replayed, chunk);
+    if (replayed.length < this.#shown.length) return [];
+    if (!replayed.slice(0, -1).every((step, at) => isSame(step, this.#shown[at]))) return undefined;
+    this.#replayed = undefined;
     const { hasCalls, written } = this.#shown.at(-1) as Step;
     // Parts that an earlier reset has taken show that the calls were reached before.
     const keeps = hasCalls || this.#kept.size > 0 || this.#owed.length > 0;
@@ -88,11 +88,11 @@ export class RetoldAnswer {
   }
 
   /** A reset before the first step would also hit the message that this answer continues, so only text causes one. */
-  #takeBeforeSteps(retold: Step[], chunk: UIMessageChunk): UIMessageChunk[] {
+  #takeBeforeSteps(replayed: Step[], chunk: UIMessageChunk): UIMessageChunk[] {
     const [{ text, chunks }] = this.#shown as [Step];
-    note(retold, chunk);
-    if (text === '' && retold.length === 1 && (retold[0] as Step).chunks <= chunks) return [];
-    this.#retold = undefined;
+    note(replayed, chunk);
+    if (text === '' && replayed.length === 1 && (replayed[0] as Step).chunks <= chunks) return [];
+    this.#replayed = undefined;
     return [...(text === '' ? [] : this.#show({ type: 'reset-step' })), ...this.#show(chunk)];
   }
 

@@ -1,0 +1,140 @@
+import * as v from 'valibot';
+import {
+  flag,
+  flagOrText,
+  type Kind,
+  names,
+  oneOf,
+  option,
+  size,
+  text,
+  wholeFrom,
+  words,
+} from '../../control/field.ts';
+import { given, type Input } from '../../control/operation.ts';
+import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
+import type { Logger, MeshOptions } from '../../index.ts';
+import { anyListenAddress, listenAddress } from '../../integrations/web/sites.ts';
+import { addresses } from '../addresses.ts';
+import { isStandardInput } from '../input.ts';
+
+/** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
+const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
+  schema: v.any(),
+  parse: (typed = '') =>
+    typed.includes('=') ? Object.fromEntries(typed.split(',').map((one) => one.split('='))) : typed,
+};
+
+export const input = {
+  mesh: option('--mesh <name>', 'the mesh to join; meshes with different names never merge (default: default)', text),
+  name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
+  zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
+  hybrid: option('--hybrid', 'keep this zone working and deciding when it is cut off from the others', flag),
+  replicate: option('--replicate <part>', "'zone': keep only the data of this zone", oneOf('all', 'zone')),
+  dataDir: option(
+    '--data-dir <dir>',
+    'store the identity and data here (default: a directory per user and mesh)',
+    text,
+  ),
+  ephemeral: option('--ephemeral', 'store nothing, and do not look for other nodes on this machine', flag),
+  listen: option('--listen <address...>', 'multiaddr, host:port or port (default: a free port on loopback)', addresses),
+  announce: option('--announce <address...>', 'advertise these addresses instead of the listen addresses', addresses),
+  relay: option('--no-relay', 'do not relay for members that cannot be dialled', flag),
+  bootstrap: option('--bootstrap <address...>', 'addresses of members to join through; one is enough', addresses),
+  networkKeyFile: option(
+    '--network-key-file <file>',
+    `pre-shared key, from 'quorate keygen --network' (or in ${networkKeyVariable})`,
+    text,
+  ),
+  allow: option('--allow <ids>', 'only these node ids may be members: id,id,…', names),
+  validators: option(
+    '--validators <ids>',
+    "found the validator group with these nodes: id,id,… ('self': this node)",
+    names,
+  ),
+  f: option(
+    '--f <n>',
+    'how many validators may be malicious (default: the most that the group can tolerate; 0 tolerates only crashes)',
+    wholeFrom(0),
+  ),
+  group: option('--group <id>', "accept only this group of validators ('quorate validators' shows its id)", text),
+  found: option(
+    '--found <when>',
+    "found the mesh when a 'majority' of --bootstrap agrees (default), or 'now': for one start only",
+    oneOf('majority', 'now'),
+  ),
+  trustChanges: option(
+    '--trust-changes',
+    'vote for every change of the validators that another validator votes for',
+    flag,
+  ),
+  durable: option(
+    '--no-durable',
+    'keep the validator log in memory only; such a validator must never be restarted',
+    flag,
+  ),
+  quotaBytes: option(
+    '--quota <size>',
+    'how much the mesh may store, e.g. 50GB (default: a third of the free disk)',
+    size,
+  ),
+  echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
+  load: option(
+    '--load <module...>',
+    "import this module and call its default export with the mesh; it may also export state machines as 'machines'",
+    words,
+  ),
+  mcp: option('--mcp <port>', "also serve coding agents, as 'quorate mcp --http' does", wholeFrom(0)),
+  log: option('--log <levels>', 'warn, info, debug; or membership=debug,rest=warn', levels),
+  metrics: option('--metrics <address>', 'serve /metrics for Prometheus there, e.g. at 9464', listenAddress),
+  health: option(
+    '--health <address>',
+    'serve /livez and /readyz over HTTP there: 8080, or 0.0.0.0:8080',
+    listenAddress,
+  ),
+  dashboard: option(
+    '--dashboard [address]',
+    'serve a status page at this address (default: a free port on loopback)',
+    anyListenAddress,
+  ),
+  dashboardChanges: option(
+    '--dashboard-changes',
+    'allow changes from that page, such as approving, retrying and cancelling',
+    flag,
+  ),
+  http: option('--http <address>', 'serve the API for other languages there: 8080, or 0.0.0.0:8080', listenAddress),
+  httpTokenFile: option(
+    '--http-token-file <file>',
+    'its token (default: QUORATE_HTTP_TOKEN, else one that is kept in the data directory)',
+    text,
+  ),
+  httpAdmin: option('--http-admin', 'let its clients also administer the mesh', flag),
+  httpOrigins: option('--http-origins <origins>', 'let pages of these origins use it: https://app.example,…', names),
+  control: option('--no-control', 'do not open a control socket; other commands then cannot reach this node', flag),
+};
+export type Options = Input<typeof input>;
+
+/** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
+export function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
+  const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
+  const { validators, f, group, found, durable, trustChanges } = options;
+  const coordination = {
+    validators,
+    f,
+    group,
+    found,
+    quotaBytes: options.quotaBytes,
+    durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
+    changes: trustChanges ? 'trust' : undefined,
+  };
+  const chosen = { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
+  const discover = options.ephemeral ? false : undefined;
+  const { networkKeyFile: keyFile } = options;
+  const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
+  return {
+    mode: options.hybrid ? 'hybrid' : 'cluster',
+    logger,
+    logLevel: options.log ?? 'warn',
+    ...given({ ...chosen, discover, networkKey, coordination: given(coordination) }),
+  } as MeshOptions;
+}

@@ -1,0 +1,70 @@
+/** The rule against swallowed errors is shown each form that it must refuse, and those that it must accept. */
+import { spawnSync } from 'node:child_process';
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+
+const root = join(import.meta.dirname, '../..');
+const suppression = '// biome-ignore lint/plugin/no-swallowed-errors:';
+
+const refused = [
+  'try { a(); } catch {}',
+  'try { a(); } catch { /* It is harmless. */ } finally { b(); }',
+  'try { a(); } catch { throw new Error("another"); }',
+  'try { a(); } catch (_error) { b(); }',
+  'try { a(); } catch (error) { void error; }',
+  'try { a(); } catch (error) { if (isBusy(error)) b(); }',
+  'p.catch(() => undefined);',
+  'p?.catch(async () => { b(); });',
+  'p.catch((_error: unknown) => []);',
+  'p.catch(function () {});',
+  'p.catch(noop);',
+  'const quiet = (): void => {}; p.catch(quiet);',
+  'function silent(): void {} p.then(silent, silent);',
+  'p.then(ok, () => false);',
+  'void Promise.allSettled([p]);',
+  'await Promise.allSettled(all);',
+];
+const accepted = [
+  'try { a(); } catch (error) { if (!isBusy(error)) throw error; }',
+  'try { a(); } catch (cause) { throw new Error("another", { cause }); }',
+  'try { a(); } catch (error) { if (!isExpected(error)) onError(error, "a"); }',
+  'p.catch(ignoring("ENOENT"));',
+  'p.catch(reject);',
+  'p.then(() => 1, (error) => report(error));',
+  'p.then(() => 1);',
+  'const outcomes = await Promise.allSettled(all);',
+  `${suppression} a reason.\ntry { a(); } catch {}`,
+];
+
+it('the linter fails for each swallowed error in src, and for nothing else', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-lint-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const write = (name: string, text: string): void => {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), text);
+  };
+  const { plugins } = JSON.parse(readFileSync(join(root, 'biome.json'), 'utf8')) as { plugins: { path: string }[] };
+  write('biome.json', JSON.stringify({ plugins }));
+  for (const { path } of plugins) write(path, readFileSync(join(root, path), 'utf8'));
+  const forms = [...refused, ...accepted];
+  for (const [at, form] of forms.entries()) write(`src/deep/${at}.ts`, form);
+
+  const args = ['lint', '--only=plugin', '--reporter=concise', '--max-diagnostics=none', '--colors=off'];
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [join(root, 'node_modules/@biomejs/biome/bin/biome'), ...args],
+    { cwd: folder },
+  );
+  const found = `${stdout}${stderr}`;
+  expect(forms.filter((_, at) => new RegExp(`deep.${at}\\.ts`).test(found))).toEqual(refused);
+  expect(status).toBe(1);
+});
+
+it('a catch that expects any error stays rare', () => {
+  const sources = globSync('src/**/*.{ts,tsx}', { cwd: root }).map((file) => readFileSync(join(root, file), 'utf8'));
+  const count = sources.join('').split(suppression).length - 1;
+  expect(count).toBeGreaterThan(0);
+  expect(count).toBeLessThanOrEqual(35);
+});
