@@ -50,7 +50,7 @@ export interface Listener {
 }
 
 /** These parts are held until an attempt has output, so that a retry does not repeat them. */
-export const isPreamble = ({ type }: Part): boolean => ['stream-start', 'response-metadata', 'raw'].includes(type);
+const isPreamble = ({ type }: Part): boolean => ['stream-start', 'response-metadata', 'raw'].includes(type);
 
 /** The SDK acts on these parts, by making further calls. So they, and all that follow, wait until the step is stored. */
 const leadsToCalls = (part: Part): boolean =>
