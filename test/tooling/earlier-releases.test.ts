@@ -1,0 +1,48 @@
+/** Knowledge of earlier releases and formats belongs in src/migrate and src/deprecated. Few other files may have any. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+
+const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
+  [/\b(d54ad5b0|bfe389bf|40d65591)\b/, 'as 40d65591 does'],
+  // A message may tell an operator that some node "runs an earlier release".
+  [/(?<!runs an )\b(earlier|older|former|previous|old)[\s*/]+(release|format)s?\b/i, 'for an earlier\n * release'],
+  [/\b(released[\s*/]+(node|client|validator)s|earlier[\s*/]+(client|validator)s)\b/i, 'Released nodes refuse it'],
+  [/(?<!LangGraph's )\bformats?[\s*/-]*\d/i, 'as in format 5'],
+  [/[a-z]Format\d|\b(rows|memory|sessions)Format\b|\bis(Known)?Upgraded\b/, 'isBeyondFormat5'],
+  [/\bhasFormat\b|\bcontext\.format\b|\bformat [<>]=? /, 'context.format >= 7'],
+  [/^\s*since\??\((request\b|\))/m, '  since(request: Command): number {'],
+];
+
+/** The files below src that may know, and what they know. */
+const allowed = {
+  'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds, and needs to read there',
+  'agents/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',
+  'control/directory.ts': 'where earlier commands look for the socket',
+  'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
+  'integrations/langgraph/answers.ts': 'stored copies of inputs',
+  'integrations/repo/checkouts.ts': 'records of edited files',
+  'integrations/repo/hook-script.ts': 'installed hooks without a mode',
+  'integrations/sessions/checkout.ts': 'stored names of files',
+  'node/site/site-home.ts': 'folders whose names are escaped today',
+  'p2p/libp2p/earlier-releases.ts': 'the gate for peers',
+  'protocols/coordination/client/client.ts': 'hasFormat',
+  'protocols/coordination/client/format-gate.ts': 'the gate for data',
+  'protocols/coordination/client/session.ts': 'format 6 has no sessions',
+  'protocols/coordination/machine/formats.ts': 'what format 7 adds to rows',
+  'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
+};
+
+const knows = (text: string): boolean => signs.some(([pattern]) => pattern.test(text));
+
+test.each(signs)('%s finds its example', (pattern, example) => {
+  expect(example).toMatch(pattern);
+});
+
+test('at most 15 other source files know of an earlier release or format', () => {
+  const src = join(import.meta.dirname, '../../src');
+  const files = globSync('**/*.{ts,tsx}', { cwd: src }).map((file) => file.replaceAll('\\', '/'));
+  const others = files.filter((file) => !/^(browser\/)?(migrate|deprecated)\//.test(file));
+  expect(others.filter((file) => knows(readFileSync(join(src, file), 'utf8'))).sort()).toEqual(Object.keys(allowed));
+  expect(Object.keys(allowed).length).toBeLessThanOrEqual(15);
+});
