@@ -67,7 +67,7 @@ export function coordinationOver(tools: CoordinationTools, ofGroup: OfGroup): Co
     async stop() {
       storage.stop();
       await Promise.all(clients.map((client) => client.stop?.()));
-      tools.sessions.stop();
+      tools.sessions.closeIdle();
       tools.client.stop();
     },
   };

@@ -83,8 +83,8 @@ export class Sessions {
     return session.add(holding);
   }
 
-  /** Call it when all holdings have ended, so that no timer is left. */
-  stop(): void {
+  /** Call it when a series of holdings has ended, so that no timer is left. */
+  closeIdle(): void {
     for (const session of this.#open.values()) session.closeIfEmpty();
   }
 }

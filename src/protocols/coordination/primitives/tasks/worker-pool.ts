@@ -82,6 +82,7 @@ export class WorkerPool<Input, Result> implements Slots {
     }
     this.#over.removeEventListener('abort', stir);
     this.#stagger?.cancel();
+    this.#parts.tools.sessions.closeIdle();
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
 
