@@ -31,7 +31,9 @@ export class HeldGrant implements Permit, Leadership {
   readonly count: number;
   readonly value: Value;
   readonly #parts: GrantParts;
-  readonly #ended = new AbortController();
+  /** Made when it is first needed: its error would cost a short lock a tenth of its time. */
+  #ended: AbortController | undefined;
+  #loss: readonly [token: number, reason: LossReason] | undefined;
   readonly #lease: KeptLease;
   #release: Promise<void> | undefined;
 
@@ -55,7 +57,7 @@ export class HeldGrant implements Permit, Leadership {
 
   get held(): boolean {
     this.#lease.check();
-    return !this.#ended.signal.aborted;
+    return this.#loss === undefined;
   }
 
   get leaseLeftMs(): number {
@@ -63,11 +65,13 @@ export class HeldGrant implements Permit, Leadership {
   }
 
   get signal(): AbortSignal {
+    this.#ended ??= new AbortController();
+    this.#abortIfLost();
     return this.#ended.signal;
   }
 
   assertHeld(): void {
-    if (!this.held) throw this.#ended.signal.reason;
+    if (!this.held) throw this.signal.reason;
   }
 
   release(): Promise<void> {
@@ -94,8 +98,14 @@ export class HeldGrant implements Permit, Leadership {
 
   #end(reason: LossReason): void {
     this.#lease.end();
-    this.#ended.abort(grantLost(this.name, this.token, reason));
+    this.#loss ??= [this.token, reason];
+    this.#abortIfLost();
     this.#parts.onEnd(this);
+  }
+
+  #abortIfLost(): void {
+    if (this.#loss !== undefined && this.#ended?.signal.aborted === false)
+      this.#ended.abort(grantLost(this.name, ...this.#loss));
   }
 
   /** Resolves when the validators have answered, or the lease of the last renewal has run out. */
