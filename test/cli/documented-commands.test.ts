@@ -32,7 +32,8 @@ test.each(documents.filter((name) => /\.(md|txt)$/.test(name)))('%s', async (doc
   for (const command of commands) {
     const words = command.split(/\s+/);
     const [first = '', second = ''] = words;
-    const own = names.includes(first) ? await helpOf(...(first === 'help' ? [] : [first])) : '';
+    const isOfProgram = first === 'help' || first.startsWith('--');
+    const own = isOfProgram ? await helpOf() : names.includes(first) ? await helpOf(first) : '';
     // Only of a group: others may take the rest as the command to run.
     const isGroup = new RegExp(`^ {2}${second} `, 'm').test(own.split('\nCommands:')[1] ?? '');
     const help = isGroup ? `${own}${await helpOf(first, second)}` : own;

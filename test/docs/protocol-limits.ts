@@ -396,7 +396,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['error of a mark', 'maxStreamErrorBytes'],
     ['awaited numbers', 'maxAwaited', 'streamCommands'],
     ['lease of a producer', 'writerLeaseMs'],
-    ['memory of a silent producer', 'producerKeepMs', 'onSessionDue'],
+    ['memory of a silent producer', 'producerKeepMs', 'onProducerDue'],
     ['streams that one `deleteAll` looks at', 'maxDeleted', 'StreamsReducer'],
   ],
   'docs/protocol/barrier.md': [

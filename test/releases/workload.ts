@@ -4,7 +4,7 @@ import type { AgentContext, Mesh } from '../../src/index.ts';
 import { longWait, type Node, until } from './contents.ts';
 import { type Fact, now, type Operation, operations, type Remains } from './history.ts';
 
-export const report = (fact: Fact): void => void process.send?.({ fact });
+const report = (fact: Fact): void => void process.send?.({ fact });
 
 interface Holding {
   readonly token: number | undefined;
