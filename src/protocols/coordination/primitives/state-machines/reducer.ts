@@ -80,7 +80,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
 
   /** Throws `INVALID_OPTIONS` for one definition given twice, or too many. */
   constructor(definitions: readonly AnyStateMachine[]) {
-    if (definitions.length > maxMachines) throw tooMany(definitions);
+    if (definitions.length > maxMachines) rejectDefinitions(definitions);
     this.define(definitions);
   }
 
@@ -88,7 +88,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   define(definitions: readonly AnyStateMachine[]): void {
     for (const definition of definitions) {
       const id = idOf(definition.name, definition.version);
-      if (this.#definitions.has(id)) throw tooMany(definitions);
+      if (this.#definitions.has(id)) rejectDefinitions(definitions);
       this.#definitions.set(id, definition);
     }
   }
@@ -225,9 +225,9 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
 export const topicOf = (machine: string): string => `machines/${machine}`;
 const idOf = (of: string, at: number): string => `${of}@${at}`;
 
-function tooMany(definitions: readonly AnyStateMachine[]): QuorateError {
+function rejectDefinitions(definitions: readonly AnyStateMachine[]): never {
   const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
-  return new QuorateError('INVALID_OPTIONS', why, { given: definitions.map((one) => idOf(one.name, one.version)) });
+  throw new QuorateError('INVALID_OPTIONS', why, { given: definitions.map((one) => idOf(one.name, one.version)) });
 }
 
 /** Migrates the state. Returns false, at every replica alike, if that fails; the old version then stays active. */
