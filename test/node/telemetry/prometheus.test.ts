@@ -48,6 +48,8 @@ async function working(telemetry: OpenTelemetryApi) {
   await mesh.registry.register('worker', () => 1);
   await mesh.call('worker', 1);
   await mesh.coordination.counter('hits').add(1);
+  // The counter is a row, which the metrics show only after a reading of the storage.
+  await mesh.coordination.storage();
   return mesh;
 }
 
