@@ -228,7 +228,14 @@ describe('deleting', () => {
           .compile({ checkpointer: saver })
           .invoke(say(text(turn, 100_000)), on('t'));
     };
+    const spies = [vi.spyOn(saver, 'put'), vi.spyOn(saver, 'putWrites')];
     await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+    // LangGraph throws before its other writes have ended, and one that outlasts the deletion begins a new thread.
+    const writes = () => spies.flatMap(({ mock }) => mock.results.map(({ value }) => value));
+    for (let awaited = 0; awaited < writes().length; await new Promise(setImmediate)) {
+      awaited = writes().length;
+      await Promise.allSettled(writes());
+    }
     await saver.deleteThread('t');
     expect(await keysIn(small)).toEqual([]);
   });
