@@ -1,6 +1,6 @@
 /** The dashboard page, which shows the state of a node's mesh. */
 import { render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
@@ -20,7 +20,8 @@ function App() {
   const field = useRef<HTMLInputElement>(null);
   /** The element that had the focus before the search field. */
   const before = useRef<HTMLElement>(null);
-  useEffect(() => {
+  // A plain effect runs after the paint, and would miss a change of the address until then.
+  useLayoutEffect(() => {
     const onHash = (): void => setThing(selectionIn(location.hash));
     const onKey = (event: KeyboardEvent): void => {
       const isTyping = event.target instanceof HTMLInputElement;

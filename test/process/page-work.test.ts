@@ -106,6 +106,16 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     await sheet().locator('.lead', { hasText: 'done' }).waitFor();
   });
 
+  it('follows a change of its address that comes before the first paint', async () => {
+    await mesh.workflows.define('early', () => 1).start(undefined, { id: 'r' });
+    await page.addInitScript(`addEventListener('DOMContentLoaded', () => {
+      history.replaceState(null, '', '#run=r');
+      dispatchEvent(new Event('hashchange'));
+    })`);
+    await page.reload();
+    expect(await sheet().getByText('run of early').textContent()).toContain('early');
+  });
+
   it('says which child a run waits for and why, and pauses and cancels', async () => {
     await mesh.workflows
       .define('parent', (flow) => flow.child('nobodys', 1, { id: 'kid' }))
