@@ -115,6 +115,7 @@ export class FollowedGroup<Custom> {
     this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, {
       checkReach,
       group: () => ordering.currentSession,
+      requireWritable: (within) => ordering.requireWritable(within),
     });
     this.#primitives = this.#makePrimitives();
     // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.

@@ -21,7 +21,7 @@ export function toolsFor<Custom>(
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
   locate: Locate,
-  ofGroup: Pick<ClientParts, 'checkReach' | 'group'> = {},
+  ofGroup: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> = {},
 ): CoordinationTools {
   const { timeoutMs } = options.coordination;
   const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });

@@ -32,7 +32,7 @@ export const isExpected = (error: unknown): boolean => isRetryable(error) || isQ
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 
-export interface ClientParts extends Pick<FormatGateParts, 'group'> {
+export interface ClientParts extends Pick<FormatGateParts, 'group' | 'requireWritable'> {
   readonly ordering: Ordering;
   readonly clock: Clock;
   readonly rng: Rng;
@@ -106,7 +106,7 @@ export class CommandClient {
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
     const { ordering } = this.#parts;
-    const within = this.#gate.holds(command) ? await this.#gate.wait(options) : options;
+    const within = this.#gate.holds(command) ? await this.#gate.wait('command', options) : options;
     let answer = decodeAnswer(await ordering.submit(bytes, within));
     if (this.#gate.mayBeTooNew(answer)) {
       await this.#gate.requireNewest(command, within);
@@ -160,7 +160,7 @@ export class CommandClient {
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.timeoutOf(options?.timeoutMs);
-    const within = this.#gate.holds(query) ? await this.#gate.wait(options) : options;
+    const within = this.#gate.holds(query) ? await this.#gate.wait('query', options) : options;
     const answer = await this.#ask(query, within);
     if (!this.#gate.mayBeTooNew(answer)) return answer;
     await this.#gate.requireNewest(query, within);

@@ -24,6 +24,8 @@ export interface FormatGateParts {
    * Without it, the state is that of this process, and no call waits.
    */
   readonly group?: (() => object | undefined) | undefined;
+  /** Rejects if the group takes no command, whatever its format. */
+  readonly requireWritable?: ((options?: OrderingOptions) => Promise<void>) | undefined;
   readonly ask: (query: Sent, options: ReadOptions) => Promise<Answer>;
 }
 
@@ -49,12 +51,17 @@ export class FormatGate {
   }
 
   /** Resolves with what is left of the time. Calls go on in the order in which they came. Rejects like a read. */
-  async wait<Options extends OrderingOptions>(options?: Options): Promise<Options & OrderingOptions> {
+  async wait<Options extends OrderingOptions>(
+    sort: 'command' | 'query',
+    options?: Options,
+  ): Promise<Options & OrderingOptions> {
     const { clock } = this.#parts;
     options?.signal?.throwIfAborted();
     const until = clock.now() + (options?.timeoutMs ?? this.#parts.timeoutMs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#waiting.add(resolve);
+    // A group that gives way may have no validator left to answer the read, whose timeout would hide the reason.
+    if (sort === 'command') this.#parts.requireWritable?.(options).catch(reject);
     this.#sharedRead(until).catch(reject);
     try {
       await untilAborted(promise, options?.signal);

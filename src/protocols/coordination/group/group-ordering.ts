@@ -164,6 +164,12 @@ export class GroupOrdering implements Ordering {
     await this.#gate.pass(options);
   }
 
+  /** Rejects as `submit` would before it sends anything. */
+  async requireWritable(options: OrderingOptions = {}): Promise<void> {
+    await this.#gate.pass(options);
+    this.#gate.requireWritable();
+  }
+
   async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
     const call = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
     this.#gate.requireWritable();
