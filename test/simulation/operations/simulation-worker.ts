@@ -15,21 +15,16 @@ substitute('node:crypto', crypto);
 substitute('node:zlib', zlib);
 substitute('src/storage/file-lock.ts', fileLock);
 loadSourcesFrom(workerData.checkout);
-// Earlier commits have no chunk files.
-if (existsSync(join(workerData.checkout, 'src/storage/chunk-file.ts'))) {
+/** The sources of an earlier commit lack some files. */
+const has = (file: string): boolean => existsSync(join(workerData.checkout, file));
+if (has('src/storage/chunk-file.ts')) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
   await import('./machine/quirks.ts');
 }
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/site/on-site.ts');
-// The sources of another commit may lack it.
-await import('../../../src/migrate/reducers.ts').then(
-  ({ loadMigrations }) => loadMigrations?.(),
-  (error) => {
-    if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
-  },
-);
+if (has('src/migrate/reducers.ts')) await (await import('../../../src/migrate/reducers.ts')).loadMigrations();
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();
 

@@ -39,7 +39,7 @@ export class Directory extends Map<string, Entry> {}
 export type Entry = File | Directory;
 
 export const failure = (code: string, path: string): Error =>
-  Object.assign(new Error(`${code}: '${path}'`), { code, path });
+  Object.assign(new Error(`${code}: '${path}'`), { code, path, syscall: 'simulated' });
 
 /** The kernel writes changes back by itself after this long. */
 const writeBackMs = 30_000;

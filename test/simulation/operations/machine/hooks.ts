@@ -11,6 +11,7 @@ const substitutes = new Map<string, object>();
 /** Where the released commit has the files that the simulation names. */
 const formerNames = new Map([
   ['src/base/runtime/clock.ts', 'src/clock.ts'],
+  ['src/migrate/format-machine.ts', 'src/protocols/coordination/primitives/state-machines/format-machine.ts'],
   ['src/node/site/on-site.ts', 'src/composition/on-site.ts'],
   ['src/storage/file-lock.ts', 'src/file-lock.ts'],
 ]);
