@@ -211,7 +211,7 @@ step('the programs of README.md run in that application', () => runReadme(folder
 step('stack traces name lines of the sources', () => {
   const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
   const stack = run('node', ['--enable-source-maps', '-e', program], folder);
-  const [, file = ''] = /\((.*\/src\/node\/options\.ts):\d+:\d+\)/.exec(stack) ?? [];
+  const [, file = ''] = /\((.*\/src\/[\w/-]+\.ts):\d+:\d+\)/.exec(stack) ?? [];
   if (!existsSync(file)) throw new Error(`No source is named in: ${stack}`);
 });
 

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
 
-const source = new URL('../../src/node/options.ts', import.meta.url).href;
+const source = new URL('../../src/node/resolve-options.ts', import.meta.url).href;
 const program = `
 const { resolveOptions } = await import(${JSON.stringify(source)});
 const { logger } = resolveOptions({});
