@@ -412,9 +412,13 @@ function installFromGit(node: string, ...how: readonly string[]): string {
 }
 
 function expectAsPacked(fromGit: string, command: string): void {
-  const found = new Set(filesOf(fromGit));
-  const missing = filesOf(installed).filter((file) => !found.has(file));
-  if (missing.length > 0) throw new Error(`${missing.length} files of the tarball are missing, such as ${missing[0]}`);
+  // The two builds name different commits, so the hashes in the names of their chunks differ.
+  const byName = (of: string) => Map.groupBy(filesOf(of), (file) => file.replace(/-[A-Z0-9]{8}\.js/, '-*.js'));
+  const found = byName(fromGit);
+  for (const [name, { length }] of byName(installed)) {
+    const count = found.get(name)?.length ?? 0;
+    if (count !== length) throw new Error(`The tarball has ${length} of ${name}, and the package from git ${count}.`);
+  }
   expectVersion(
     run(command, ['--version'], folder),
     run('git', ['--git-dir', repository, 'rev-parse', 'HEAD']).slice(0, 8),
