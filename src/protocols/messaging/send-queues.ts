@@ -250,7 +250,10 @@ export class SendQueues {
     if (!isCollected()) await until(queue, isCollected);
     const inOrder = [...queue.waiting.keys()].sort((a, b) => a.outgoing.seq - b.outgoing.seq);
     for (const queued of inOrder) this.#dequeue(queue, queued);
-    Object.assign(queue, { address, isFinding: false, refusedTurn: Number.POSITIVE_INFINITY, why: undefined });
+    queue.address = address;
+    queue.isFinding = false;
+    queue.refusedSeq = Number.POSITIVE_INFINITY;
+    queue.why = undefined;
     for (const queued of inOrder) this.send(queued);
     this.#onChange(agent, queue);
   }
