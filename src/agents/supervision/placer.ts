@@ -99,17 +99,20 @@ export class Placer {
 
   /** Returns the nodes that host these kinds, or `only` that one. */
   #nodes(kinds = this.#specs.hosts.kinds(), only?: NodeId): readonly HostNode[] {
-    const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
+    const nodes = new Map<NodeId, HostNode & { readonly kinds: string[]; draining: boolean }>();
     for (const kind of kinds) {
       for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
         if ((only ?? node) !== node) continue;
         const known = nodes.get(node);
         const member = this.#membership.get(node);
-        if (known !== undefined) known.kinds.push(kind);
-        else if (member !== undefined)
+        if (known !== undefined) {
+          // One kind can leave a node on which others stay.
+          known.draining &&= isLeaving;
+          if (!isLeaving) known.kinds.push(kind);
+        } else if (member !== undefined)
           nodes.set(node, {
             ...member,
-            kinds: [kind],
+            kinds: isLeaving ? [] : [kind],
             draining: isLeaving,
             measured: isMeasured,
             recent: this.#isRecent(member.since),
