@@ -58,6 +58,10 @@ export class Handle {
       if (this.#edits.length <= maxMerged) this.#edits.push(update);
       this.#flushSoon();
     });
+    doc.on('subdocs', ({ added }, _, { local }) => {
+      const text = `Document '${parts.name}' was given a subdocument, whose content is neither saved nor shared. Open it as a document of its own.`;
+      if (local && added.size > 0) parts.logger.warn(text, { name: parts.name });
+    });
     this.awareness = new Awareness(doc);
     this.awareness.on('update', (_: unknown, origin: unknown) => {
       if (origin === this || origin === 'timeout') return;

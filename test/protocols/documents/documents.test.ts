@@ -106,6 +106,13 @@ describe('documents in one process', () => {
     expect(logger.warn.mock.calls[0]?.[0]).toContain('edited after it was closed');
   });
 
+  it('warns that a subdocument is not kept', async () => {
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+    await using mesh = await createMesh({ logger });
+    (await mesh.documents.open('notebook')).getMap('pages').set('first', new Y.Doc());
+    expect(logger.warn.mock.calls[0]?.[0]).toContain("'notebook' was given a subdocument");
+  });
+
   it('closes its documents, and their timers, when the mesh stops', async () => {
     const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
     const mesh = await createMesh();
