@@ -43,6 +43,7 @@ export interface RunContext<State = Value, Input = Value> {
    * With `consistency: 'strong'` it resolves only when a quorum has the state, which can then no longer be lost.
    * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
    * and `NOT_REGISTERED` once the agent runs elsewhere, or a strong one has lost its grant.
+   * If a handler throws after one of the first three, the agent starts again from its last saved state.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
@@ -104,8 +105,16 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   readonly maxFailures?: number;
   /** How long the factory may take, in milliseconds. Default 30,000. */
   readonly startTimeoutMs?: number;
-  /** How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default 5,000. */
+  /**
+   * How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default: 5,000. Before a
+   * move or a shutdown, the default first gives up to 40,000 to the calls whose callers still wait.
+   */
   readonly stopTimeoutMs?: number;
+  /**
+   * Replaces this process's definition of the kind, as the reload of a module needs. Its agents here start again with the
+   * new code, from their saved states. Default false.
+   */
+  readonly replace?: boolean;
   /**
    * How many agents the mesh keeps running, named `KIND-1`, `KIND-2` and so on. If you stop one, it stays stopped
    * until you start it by its id. Default: only the agents that you start.
@@ -223,7 +232,7 @@ export interface FailedAgent {
 export interface Agents {
   /**
    * Declares that this process can host agents of a kind.
-   * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind.
+   * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind, unless `replace` is set.
    *
    * @example
    * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });

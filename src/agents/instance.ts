@@ -4,12 +4,14 @@
  * starts and stops. The instance never stops by itself: it tells its owner what has happened.
  */
 
-import { whenSettled } from '../base/catching.ts';
+import { isOneOf, whenSettled } from '../base/catching.ts';
+import type { OnThrown } from '../base/reporting/log.ts';
 import { type Clock, pause } from '../base/runtime/clock.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted, within } from '../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import { ifHandlerThrows } from '../protocols/messaging/current-call.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
@@ -22,9 +24,10 @@ import type { StateStore } from './states/state-store.ts';
 export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
-  readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf'>;
+  readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher'>;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
+  readonly onThrown?: OnThrown | undefined;
 }
 
 export interface InstanceOwner {
@@ -40,6 +43,8 @@ export interface InstanceOwner {
   retryMs(error: unknown, tries: number): number | undefined;
   onDone(): void;
   onFailed(error: unknown): void;
+  /** Its memory has a change that could not be saved. It must start again, which is no failure. */
+  onStale(): void;
   /** Another instance may exist. Without an event it has lost its store, and otherwise its registration. */
   onLost(event?: LostEvent): void;
 }
@@ -49,10 +54,14 @@ export interface StopOptions {
   readonly reason: Error;
   /** What it finishes before its signal aborts: all messages that it has accepted, those that run, or nothing. */
   readonly drain: 'mailbox' | 'calls' | 'none';
+  /** The agent is meant to go on, so the calls whose callers wait get `answerMs` more. Default false. */
+  readonly isHandOver?: boolean;
   /** Asked after draining: whether it leaves work that a successor must take up unasked. Default: no. */
   readonly isUnfinished?: () => boolean;
 }
 
+/** How soon an instance that is handed over notices that no caller waits any more. Milliseconds. */
+const lookMs = 250;
 /** An instance that lives this long resets the count of consecutive failures. Milliseconds. */
 export const goodRunMs = 60_000;
 /** Returns the pause before the next start, after this many consecutive failures. Milliseconds. */
@@ -78,6 +87,8 @@ export class AgentInstance {
   #openedAt: number | undefined;
   #isStopping = false;
   #isStoreReleased = false;
+  #isHandOver = false;
+  #isLastSaveRefused = false;
 
   constructor(id: AgentId, kind: HostedKind, parts: InstanceParts, owner: InstanceOwner) {
     this.id = id;
@@ -190,6 +201,9 @@ export class AgentInstance {
     };
     try {
       return await untilAborted(make(), signal);
+    } catch (error) {
+      if (!signal.aborted) this.#parts.onThrown?.(error, `The factory of ${this.id}`);
+      throw error;
     } finally {
       late.cancel();
     }
@@ -206,7 +220,7 @@ export class AgentInstance {
       state,
       token: store.token,
       signal: this.#abort.signal,
-      save: neverUnhandled((value) => store.save(value)),
+      save: neverUnhandled((value) => this.#save(store, value)),
       done: () => this.#owner.onDone(),
       fail: (error) => this.#owner.onFailed(error ?? new Error('It gave no reason.')),
       keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${id}`)),
@@ -214,11 +228,28 @@ export class AgentInstance {
     };
   }
 
+  /** An agent changes its state before it saves it. Unless the handler deals with a refusal, that change must go. */
+  async #save(store: StateStore, state: Value): Promise<void> {
+    try {
+      await store.save(state);
+      this.#isLastSaveRefused = false;
+    } catch (error) {
+      if (isOneOf(error, 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED')) {
+        this.#isLastSaveRefused = true;
+        ifHandlerThrows(this.id, () => {
+          if (this.#isLastSaveRefused && !this.#isStopping) this.#owner.onStale();
+        });
+      }
+      throw error;
+    }
+  }
+
   /**
    * Resolves when the agent is disposed of, or has had `stopTimeoutMs` for that, and its saves have settled. Unless it
    * `staysRegistered`, another node can then take it. Never rejects. A later call can only cut the draining short.
    */
   stop(options: StopOptions): Promise<void> {
+    this.#isHandOver = options.isHandOver === true && (this.#isHandOver || !this.#isStopping);
     if (!this.#isStopping) {
       this.#isStopping = true;
       this.#stopped.resolve(this.#stop(options));
@@ -228,10 +259,12 @@ export class AgentInstance {
 
   async #stop({ reason, drain, isUnfinished }: StopOptions): Promise<void> {
     const { clock, messaging } = this.#parts;
-    const { stopTimeoutMs } = this.kind.config;
+    const { stopTimeoutMs, answerMs } = this.kind.config;
+    const answerBy = clock.now() + answerMs;
     if (drain === 'mailbox' && this.isRegistered && messaging.progressOf(this.id).isBusy) await this.#finishMailbox();
-    const lastAt = clock.now() + stopTimeoutMs;
     const calls = this.#holdMessages();
+    while (calls !== undefined && clock.now() < answerBy && this.#owesAnswer) await within(clock, lookMs, calls);
+    const lastAt = clock.now() + stopTimeoutMs;
     if (drain === 'calls' && calls !== undefined) await within(clock, stopTimeoutMs, calls);
     const release = { isUnfinished: isUnfinished?.() === true };
     this.#abort.abort(reason);
@@ -248,6 +281,12 @@ export class AgentInstance {
     const released = this.#store?.release(release);
     // Otherwise its successor waits for the release, which takes a quorum.
     if (!this.#owner.staysRegistered) await released;
+  }
+
+  /** Without its registration or its store, another instance may be running already. */
+  get #owesAnswer(): boolean {
+    const isTheOne = this.isRegistered && this.#store?.isHeld === true;
+    return this.#isHandOver && isTheOne && this.#parts.messaging.dispatcher.queues.isAwaited(this.id);
   }
 
   /** Lets the agent handle what is in its mailbox, for as long as it makes progress. */

@@ -17,6 +17,8 @@ import type { PlainContext } from './context.ts';
 import type { PlacementRules } from './placement/placement.ts';
 
 const hour = 3_600_000;
+/** Long enough for a model's answer, and short enough for a node to stop within a minute. Milliseconds. */
+const answerMs = 40_000;
 const flag = v.optional(v.boolean('must be true or false'), false);
 /** The most names in one rule. Each placement reads the rules of all agents. */
 const maxNames = 32;
@@ -47,7 +49,8 @@ const own = {
   restart: v.optional(oneOf('permanent', 'transient', 'temporary')),
   maxFailures: v.optional(wholeFrom(0, 1_000)),
   startTimeoutMs: v.optional(numberFrom(1, hour), 30_000),
-  stopTimeoutMs: v.optional(numberFrom(1, hour), 5_000),
+  stopTimeoutMs: v.optional(numberFrom(1, hour)),
+  replace: flag,
   count: v.optional(wholeFrom(0, 10_000)),
   perZone: v.optional(wholeFrom(0, 1_000)),
   onEveryNode: flag,
@@ -73,6 +76,9 @@ export function kindConfig(name: string, options: object) {
   const sleeps = config.idleMs !== undefined;
   return {
     ...config,
+    stopTimeoutMs: config.stopTimeoutMs ?? 5_000,
+    /** How long an agent that goes on elsewhere may first finish the calls whose callers wait. */
+    answerMs: config.stopTimeoutMs === undefined ? answerMs : 0,
     restart: config.restart ?? 'permanent',
     // These matter while the supervisor runs its agents.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),

@@ -1,3 +1,4 @@
+import { reportUnless } from '../base/catching.ts';
 import { checkCall, checked } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
@@ -158,12 +159,14 @@ export class MeshAgents implements Agents {
         fields: { factory: 'must be a function' },
       });
     }
-    const { features } = this.#parts;
+    const { features, onError } = this.#parts;
     const make = (plain: PlainContext) =>
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
     const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
     const hosted: HostedKind = sleeping ?? { config, factory: make };
+    const former = this.#kinds.get(kind);
     this.#supervisor.define(hosted);
+    if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));
     if (sleeping !== undefined) this.#sleep.define(sleeping);
     return {
       name: kind,
@@ -210,7 +213,9 @@ export class MeshAgents implements Agents {
     checkStart(id, undefined);
     const { resources } = this.#parts.features;
     const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
-    const wasRunning = await this.stop(id, options);
+    const wasRunning = await (this.#sleep.has(id)
+      ? this.#sleep.stop(id, options, { isDeleted: true })
+      : this.#supervised.stop(id, options));
     await this.#supervised.untilEnded(id, options);
     // First, or an alarm could wake the agent anew.
     had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
@@ -244,15 +249,17 @@ export class MeshAgents implements Agents {
     const wait = signal === undefined ? {} : { signal };
     const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
       agent.kind === kind && agent.id.startsWith(prefix);
-    const stopAwake = () =>
-      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) => this.#sleep.stopIfRegistered(id, wait));
+    const stopAwake = (isDeleted: boolean) =>
+      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) =>
+        this.#sleep.stopIfRegistered(id, wait, { isDeleted }),
+      );
     const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, wait);
     await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
-    await stopAwake();
+    await stopAwake(true);
     await Promise.all(features.resources.map((owned) => owned.deleteAll(prefix, wait)));
     count += await records.deleteAll(kind, { prefix, signal });
-    await stopAwake();
+    await stopAwake(false);
     // Those that have never had a record.
     for await (const saved of this.#states.archive.list(prefix, signal)) {
       if (isMeant(saved) && (await deleteOne(saved))) count += 1;

@@ -1,20 +1,33 @@
 /** The machine that orders a node's commands: the primitives, workflows, saved states, schedules and streams. */
 
 import type { Reducers } from '../protocols/coordination/machine/machine.ts';
+import type { RowReader, Table } from '../protocols/coordination/machine/rows.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
+import { alarmsOf } from './schedules/alarm-names.ts';
 import { SchedulesReducer } from './schedules/reducer.ts';
-import { ArchiveReducer } from './states/reducer.ts';
+import { schedules } from './schedules/store.ts';
+import { ArchiveReducer, type OwnsRows } from './states/reducer.ts';
 import { StreamsReducer } from './streams/reducer.ts';
+import { heads } from './streams/store.ts';
 import { JournalReducer } from './workflows/journal/reducer.ts';
+
+const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, prefix: string): boolean =>
+  rows
+    .range(table, [], { from: [prefix] })
+    .take(1)
+    .some(([[name]]) => name.startsWith(prefix));
+
+const hasAlarmOrStream: OwnsRows = (rows, id) =>
+  hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`);
 
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
     ...primitiveReducers({ verify, stateMachines }),
     new JournalReducer(),
-    new ArchiveReducer(),
+    new ArchiveReducer(hasAlarmOrStream),
     new SchedulesReducer(),
     new StreamsReducer(),
   ];

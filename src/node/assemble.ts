@@ -9,6 +9,7 @@ import { OrphanedOutboxes } from '../agents/outbox/orphaned-outboxes.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../agents/schedules/driver.ts';
 import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
+import { confirmAlarm } from '../agents/schedules/ringing.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
@@ -18,6 +19,7 @@ import { noResumption, type Resumption } from '../agents/supervision/resumption.
 import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
 import { isOneOf } from '../base/catching.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { stacksTo } from '../base/reporting/log.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
 import type { StoreName } from '../crdt/feeds/feeds.ts';
@@ -153,10 +155,12 @@ export async function assemble<Custom>(
     telemetry,
     receipts,
     onError: of('messaging').onError,
+    onThrown: stacksTo(of('messaging').options.logger),
   });
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination((agent) => agents.lookup(agent));
   lifecycle.add('coordination', () => coordination.stop());
+  messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.tools.client, from);
   await documents.start();
   await platform.join();
 
@@ -192,7 +196,7 @@ export async function assemble<Custom>(
           messaging,
           membership,
           infrastructure,
-          alarms: new MeshAlarms(coordination.tools),
+          alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent)),
           streams,
           entries: stores.entries,
           registry: agents,
@@ -232,7 +236,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
-  fireSchedules(of('coordination'), coordination, messaging);
+  const scheduleDriver = fireSchedules(of('coordination'), coordination, messaging);
   lifecycle.add('outbox', () => outbox.stop());
   // The outbox may hold items left by an earlier process.
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
@@ -258,6 +262,7 @@ export async function assemble<Custom>(
     lookAtStorage: coordination.lookAtStorage,
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
+    alarmsFailing: () => scheduleDriver.failingAlarms,
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new MeshSchedules(coordination.tools),
@@ -296,10 +301,11 @@ function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
   { tools, coordination, onRoleChange }: PlatformCoordination,
   messaging: LocalMessaging,
-): void {
+): ScheduleDriver {
   const status = () => coordination.status();
   const driver = new ScheduleDriver({ tools, coordination, messaging, status, logger: options.logger });
   lifecycle.add('schedules', () => driver.stop());
   onRoleChange?.(() => driver.update());
   driver.update();
+  return driver;
 }

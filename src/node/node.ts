@@ -292,6 +292,7 @@ export class Node<Custom> {
         coordination: coordination.status(),
         isPinned: this.#options.coordination.group !== undefined,
         agentsStuck: this.#running.agentsStuck(),
+        alarmsFailing: this.#running.alarmsFailing(),
         agentsHeld: this.#running.agentsHeld(),
         documents: this.#running.documents.problems(),
         failing: this.#faultBoundary.failing(),

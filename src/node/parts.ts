@@ -2,6 +2,7 @@
 
 import type { Agents, FailedAgent, StuckAgents } from '../agents/agents.ts';
 import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
+import type { FailingCalls } from '../agents/schedules/calls.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
@@ -116,6 +117,7 @@ export interface MeshParts<Custom> {
   /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
   readonly agentsHeld: () => string | undefined;
   readonly agentsStuck: () => StuckAgents | undefined;
+  readonly alarmsFailing: () => FailingCalls | undefined;
   readonly workflows: Workflows;
   readonly schedules: Schedules;
   readonly streams: Streams;

@@ -41,14 +41,14 @@ export type AlarmStatus = ScheduleTiming & {
 export interface AgentAlarms {
   /**
    * Sets an alarm, or replaces the one of this name (1 to 100 characters). Once this resolves, the method is called at
-   * least once: again if its process dies, and up to five times in all if it throws. Setting the same `everyMs` or
+   * least once: again if its process dies, and with growing pauses while it throws. Setting the same `everyMs` or
    * `cron` again changes nothing. Rejects with `INVALID_ARGUMENT`, and with `NOT_REGISTERED` once `signal` has aborted.
    *
    * @example
    * await alarms.set('remind', { delayMs: 60_000, input: note });
    */
   set(name: string, alarm: AlarmOptions, options?: OrderingOptions): Promise<void>;
-  /** Resolves with false if there was no such alarm. A call that is under way goes on. */
+  /** Resolves with false if there was no such alarm. Its method does not begin afterwards; one that has begun goes on. */
   delete(name: string, options?: OrderingOptions): Promise<boolean>;
   /** Resolves with the alarms that have yet to ring, by name. */
   list(options?: OrderingOptions): Promise<AlarmStatus[]>;

@@ -1,5 +1,6 @@
 /** The `alarms` of agents. Each is a schedule that calls its agent. */
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -7,6 +8,7 @@ import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { maxAttempts } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { RunContext } from '../agents.ts';
 import type { OwnedResources } from '../context.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../schedules/alarm-names.ts';
@@ -37,8 +39,10 @@ const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
 export class MeshAlarms {
   readonly #tools: CoordinationTools;
   readonly #schedules: MeshSchedules;
+  readonly #isCallable: (agent: AgentId) => boolean;
 
-  constructor(tools: CoordinationTools) {
+  constructor(tools: CoordinationTools, isCallable: (agent: AgentId) => boolean) {
+    this.#isCallable = isCallable;
     this.#tools = tools;
     this.#schedules = new MeshSchedules(tools);
   }
@@ -71,29 +75,39 @@ export class MeshAlarms {
       ...rest,
       // The validators put the real time in its place, so that this machine's clock does not matter.
       ...(delayMs !== undefined && { at: leastAt }),
-      ...{ agent: owner.id, method, timeoutMs },
+      ...{ agent: owner.id, method, timeoutMs, attempts: maxAttempts },
       // A handler that sets its alarm again is still running then.
       overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
     } as ScheduleDefinition;
+    // A factory that sets an alarm at each wake must not recall the very call that has woken it.
+    const recalls = this.#isCallable(owner.id);
     const stored = await storedForm(subject, definition, this.#tools.clock.wallNow());
-    await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, options);
+    await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, recalls, options);
   }
 
   async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {
     checkCall('delete', nameArguments, options, { name });
-    return parseReply(v.boolean(), await this.#send(owner, name, { kind: 'schedules.delete' }, options));
+    for (let hadMore = false; ; hadMore = true) {
+      const answer = await this.#send(owner, name, { kind: 'schedules.delete' }, true, options);
+      if (answer !== 'more') return parseReply(v.boolean(), answer) || hadMore;
+    }
   }
 
   async #send<Command extends { readonly kind: string }>(
     owner: Owner,
     name: string,
     command: Command,
+    recalls: boolean,
     options: OrderingOptions | undefined,
   ) {
     const { id, signal, token } = owner;
     if (signal.aborted) throw hasEnded(id);
     const sent = { ...command, name: alarmsOf(id) + name, holder: token === undefined ? undefined : [id, token] };
-    const answer = await this.#tools.client.repeat(sent, options);
+    const { client } = this.#tools;
+    const recalling = recalls
+      ? client.repeat({ ...sent, recalls }, options).catch(ignoring('WRONG_VERSION'))
+      : undefined;
+    const answer = (recalling && (await recalling)) ?? (await client.repeat(sent, options));
     if (!answer.ok && answer.code === 'GRANT_LOST') throw hasEnded(id);
     return accepted(answer);
   }

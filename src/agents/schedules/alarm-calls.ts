@@ -14,6 +14,8 @@ interface AlarmCall extends Pick<Schedule, 'name' | 'owner'> {
   readonly startedAt: number;
   /** The time of its deadline, whose key is the token. */
   readonly checkAt: number;
+  /** `rung`: its handler has begun at least once. `last`: its alarm was deleted since, so that does not begin again. */
+  readonly phase?: 'rung' | 'last';
 }
 
 const calls = table<[token: number], AlarmCall>('schedules.call');
@@ -74,6 +76,48 @@ export function withdrawWaiting(context: RowCommandContext, name: string): boole
   });
   for (const token of waiting) withdraw(context, token);
   return waiting.length > 0;
+}
+
+/** Returns whether the handler of a call may begin. */
+export function ring({ rows }: RowContext, token: number): boolean {
+  const call = rows.get(calls, [token]);
+  if (call === undefined || call.phase === 'last') return false;
+  rows.put(calls, [token], { ...call, phase: 'rung' }, payerOf(call));
+  return true;
+}
+
+/** Yields the calls of one alarm, the latest first. */
+const callsOf = ({ rows }: RowContext, name: string) =>
+  rows
+    .range(byName, [name], { reverse: true })
+    .map(([[, token]]) => [token, rows.get(calls, [token]) as AlarmCall] as const);
+
+/** Withdraws the calls of an alarm that is replaced, unless they have rung: a handler may set its own alarm again. */
+export function recallUnrung(context: RowCommandContext, name: string): void {
+  const latest = [...callsOf(context, name).take(maxWithdrawn)];
+  for (const [token, { phase }] of latest) if (phase === undefined) withdraw(context, token);
+}
+
+/** Keeps all calls of a deleted alarm from beginning. Returns whether one was waiting, or 'more' if some may be left. */
+export function recallAll(context: RowCommandContext, name: string): boolean | 'more' {
+  const { rows } = context;
+  const latest = [
+    ...callsOf(context, name)
+      .filter(([, { phase }]) => phase !== 'last')
+      .take(maxWithdrawn),
+  ];
+  let wasWaiting = false;
+  for (const [token, call] of latest) {
+    const state = stateOfTask(rows, alarmsQueue, call.id);
+    // A handler may delete its own alarm, and goes on.
+    if (state === 'running' && call.phase === 'rung')
+      rows.put(calls, [token], { ...call, phase: 'last' }, payerOf(call));
+    else {
+      wasWaiting ||= state === 'waiting' || state === 'ready' || state === 'running';
+      withdraw(context, token);
+    }
+  }
+  return latest.length === maxWithdrawn ? 'more' : wasWaiting;
 }
 
 function withdraw(context: RowCommandContext, token: number): void {

@@ -11,10 +11,13 @@ import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
-import { queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
-import { accepted, alarmsQueue } from './commands.ts';
+import { alarmsPrefix } from './alarm-names.ts';
+import { accepted, alarmsQueue, callBackoffMs, foundSchedule } from './commands.ts';
+import { senderOfAlarm } from './ringing.ts';
+import { tickOf } from './tick-id.ts';
 
 const callSchema = v.object({
   agent: v.string(),
@@ -32,17 +35,26 @@ export interface CallerParts {
   readonly logger: Pick<Logger, 'warn' | 'info'>;
 }
 
+/** The calls that have failed and wait for another attempt, and one of them. */
+export interface FailingCalls {
+  readonly count: number;
+  readonly key: string;
+  readonly error: string | undefined;
+}
+
 /** Each worker begins with a command, so there are few at first. Their number doubles whenever all are busy. */
 const firstWorkers = 16;
 const maxWorkers = 4_096;
-/** From this attempt on, an alarm whose handler throws is given up. */
-const lastThrow = 5;
+/** After this many attempts, a failing alarm is logged, and a recurring one may give way to its next tick. */
+const quickAttempts = 5;
 /** How often a node that makes calls checks whether any are left, and how soon it repeats a check that failed. */
 const checkMs = 60_000;
 const againMs = 2_000;
 const endedStates: ReadonlySet<string> = new Set(['done', 'failed', 'cancelled']);
 
 export class AgentCaller {
+  /** As of the last check. Only for alarms. */
+  failing: FailingCalls | undefined;
   readonly #parts: CallerParts;
   readonly #queue: string;
   readonly #alarm: Alarm;
@@ -74,7 +86,9 @@ export class AgentCaller {
   async check(): Promise<void> {
     const news = this.#news;
     try {
-      if (await this.#hasOpenCalls()) this.wake();
+      const counts = await this.#counts();
+      if (this.#queue === alarmsQueue) this.failing = await this.#failing(counts[taskStates.indexOf('waiting')] ?? 0);
+      if (taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0)) this.wake();
       else if (news === this.#news) this.#rest();
     } catch (error) {
       if (this.#isStopped) return;
@@ -104,12 +118,20 @@ export class AgentCaller {
     this.#working = undefined;
   }
 
-  async #hasOpenCalls(): Promise<boolean> {
+  /** Returns the number of calls in each of `taskStates`. */
+  async #counts(): Promise<readonly number[]> {
     const { client } = this.#parts.tools;
     const query = { kind: 'tasks.queues', after: this.#queue.slice(0, -1) };
     const { queues } = parseReply(queuesPage, accepted(await client.query(query)));
-    const counts = queues.find(([name]) => name === this.#queue)?.[1] ?? [];
-    return taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0);
+    return queues.find(([name]) => name === this.#queue)?.[1] ?? [];
+  }
+
+  /** A call waits only in the pause after a failure. */
+  async #failing(count: number): Promise<FailingCalls | undefined> {
+    if (count === 0) return undefined;
+    const waiting = this.#parts.coordination.tasks(this.#queue).list({ state: 'waiting', largeValues: false });
+    for await (const { key, error } of waiting) return { count, key, error };
+    return undefined;
   }
 
   async #work(): Promise<void> {
@@ -140,17 +162,28 @@ export class AgentCaller {
     try {
       await this.#parts.messaging.call(agent, message, {
         ...given,
-        ...(!isAlarm && { idempotencyKey: task.key }),
+        ...(isAlarm ? { from: senderOfAlarm(task.key) } : { idempotencyKey: task.key }),
         signal,
       });
     } catch (error) {
-      if (!isQuorateError(error, 'HANDLER_FAILED') || (isAlarm && task.failures + 1 < lastThrow)) throw error;
-      if (isAlarm)
-        this.#parts.logger.warn(`An alarm of '${agent}' is given up. ${messageOf(error)}`, { agent, method });
+      if (isAlarm && task.failures + 1 === quickAttempts)
+        this.#parts.logger.warn(`An alarm of '${agent}' keeps failing. ${messageOf(error)}`, { agent, method });
+      if (!isQuorateError(error, 'HANDLER_FAILED') || (isAlarm && !(await this.#isOvertaken(task)))) throw error;
       await task.fail(error, { retry: false });
     } finally {
       if (this.#calls.get(task.key) === withdrawn) this.#calls.delete(task.key);
+      if (isAlarm && task.failures > 0) this.#checkIn(againMs);
     }
     return undefined;
+  }
+
+  /** Whether the next tick of a recurring alarm comes before this call's next attempt, for which it would be skipped. */
+  async #isOvertaken({ key, failures }: Task): Promise<boolean> {
+    if (failures + 1 < quickAttempts) return false;
+    const { client, clock } = this.#parts.tools;
+    const query = { kind: 'schedules.get', name: alarmsPrefix + (tickOf(key)?.schedule ?? '') };
+    const alarm = parseReply(foundSchedule, accepted(await client.query(query)));
+    const againAt = clock.wallNow() + Math.min(maxBackoffMs, callBackoffMs * 2 ** failures);
+    return alarm?.definition.overlap === 'skip' && alarm.next !== undefined && alarm.next <= againAt;
   }
 }

@@ -21,6 +21,8 @@ export const maxTime = 253_402_300_799_999;
 export const callsQueue = 'quorate/schedules';
 /** The same for alarms. It keeps no task that is done. */
 export const alarmsQueue = 'quorate/alarms';
+/** The first pause after a call in either queue has failed. */
+export const callBackoffMs = 1_000;
 /** The longest delay of an alarm: a hundred years. */
 export const maxAlarmDelayMs = 36_525 * 86_400_000;
 
@@ -30,6 +32,8 @@ const prefix = v.pipe(v.string(), v.check(isShortEnough));
 const name = v.pipe(prefix, v.minLength(1));
 /** An instance of a strong agent. The command is refused if a later one holds the agent's record. */
 const holder = v.optional(v.strictTuple([anyName, whole()]));
+/** Also withdraws the calls of an alarm that are on their way. Its sender confirms each call with `ring`. */
+const recalls = v.optional(v.literal(true));
 const time = whole(0, maxTime);
 
 /** The reducer stores a cron expression and its zone, and never reads them. */
@@ -99,11 +103,15 @@ export const scheduleCommands = v.variant('kind', [
     /** Replaces the timing by one tick, this long after the agreed time. */
     delayMs: v.optional(whole(0, maxAlarmDelayMs)),
     holder,
+    recalls,
   }),
   v.strictObject({ kind: v.literal('schedules.pause'), name }),
   v.strictObject({ kind: v.literal('schedules.resume'), name }),
   v.strictObject({ kind: v.literal('schedules.trigger'), name }),
-  v.strictObject({ kind: v.literal('schedules.delete'), name, holder }),
+  /** With `recalls`, the answer is 'more' while calls are left. */
+  v.strictObject({ kind: v.literal('schedules.delete'), name, holder, recalls }),
+  /** Says that the handler of an alarm's call is about to run. Answered with false if it must not. */
+  v.strictObject({ kind: v.literal('schedules.ring'), token: whole() }),
   /** Deletes some of them. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('schedules.deleteAll'), prefix }),
   /** Advances a schedule that is due, and starts its work. `plan` answers the `span` of a `Due`. */

@@ -13,7 +13,7 @@ import type { OrderingStatus } from '../../protocols/coordination/coordination.t
 import { isAlarm } from './alarm-names.ts';
 import { problemOf } from './blocked.ts';
 import { planOf } from './calendar.ts';
-import { AgentCaller, type CallerParts } from './calls.ts';
+import { AgentCaller, type CallerParts, type FailingCalls } from './calls.ts';
 import {
   accepted,
   alarmsQueue,
@@ -44,6 +44,10 @@ export class ScheduleDriver {
 
   constructor(parts: DriverParts) {
     this.#parts = parts;
+  }
+
+  get failingAlarms(): FailingCalls | undefined {
+    return this.#callers?.alarmCaller.failing;
   }
 
   /** Begins or ends this node's part in firing. Call it at the start, and when the validators change. */

@@ -21,7 +21,7 @@ import type {
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
 import { holderToken } from '../states/holds.ts';
-import { checkCall, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
+import { checkCall, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import {
   type CommandOf,
@@ -83,6 +83,7 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
 
 function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (command.kind === 'schedules.deleteAll') return deleteAll(context, command.prefix);
+  if (command.kind === 'schedules.ring') return done(ring(context, command.token));
   const { name } = command;
   const [agent, token = 0] = ('holder' in command && command.holder) || [];
   if (agent !== undefined && (holderToken(context.rows, agent) ?? 0) > token)
@@ -91,8 +92,8 @@ function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (command.kind === 'schedules.set') return set(context, schedule, withDelay(command, context.time));
   if (command.kind === 'schedules.delete') {
     if (schedule !== undefined) remove(context, schedule);
-    const wasPending = isAlarm(name) && withdrawWaiting(context, name);
-    return done(schedule !== undefined || wasPending);
+    const wasPending = isAlarm(name) && (command.recalls ? recallAll : withdrawWaiting)(context, name);
+    return done(wasPending || schedule !== undefined);
   }
   if ('version' in command)
     return schedule?.version === command.version ? onDue(context, schedule, command) : done(false);
@@ -118,6 +119,7 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   if (known !== undefined && isSame(known.definition, definition)) {
     if (isSameStored(rows.get(inputs, [name]) as Uint8Array, input)) return done('unchanged');
   }
+  if (command.recalls) recallUnrung(context, name);
   const schedule = known ?? newSchedule(context, command);
   const isRetimed = !isSame(schedule.definition.timing, definition.timing);
   // An alarm is replaced whole: no tick of its former timing starts, and its intervals count from now.

@@ -8,12 +8,12 @@ import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
 import { TasksReducer } from '../../protocols/coordination/primitives/tasks/reducer.ts';
 import { JournalReducer } from '../workflows/journal/reducer.ts';
 import { isAlarm } from './alarm-names.ts';
-import { alarmsQueue, callsQueue, type ShownTick, type Target } from './commands.ts';
+import { alarmsQueue, callBackoffMs, callsQueue, type ShownTick, type Target } from './commands.ts';
 
 /** The queue of a task, or undefined for a run. */
 export type TargetQueue = string | undefined;
 
-const ofCalls = { group: undefined, priority: 0, backoffMs: 1_000 };
+const ofCalls = { group: undefined, priority: 0, backoffMs: callBackoffMs };
 
 export function queueOf(schedule: string, target: Target): TargetQueue {
   if (target.kind === 'workflow') return undefined;

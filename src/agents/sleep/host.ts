@@ -50,14 +50,15 @@ type Failed = Extract<WakeAnswer, { is: 'failed' }>;
 /**
  * - `idle`: it has no more to do here, or was stopped.
  * - `leaving`: it must go on elsewhere.
+ * - `stale`: it must start again from its saved state, before its next message.
  * - `lost`: another instance may exist, or it was deleted. It takes no more messages from its mailbox.
  * - `failed`: likewise, for its own reasons.
  */
 type Ending =
-  | { readonly why: 'idle' | 'leaving' | 'lost'; readonly next?: NodeId | undefined }
+  | { readonly why: 'idle' | 'leaving' | 'stale' | 'lost'; readonly next?: NodeId | undefined }
   | { readonly why: 'failed'; readonly error: unknown };
 
-const drains = { idle: 'mailbox', leaving: 'mailbox', failed: 'calls', lost: 'none' } as const;
+const drains = { idle: 'mailbox', leaving: 'mailbox', stale: 'calls', failed: 'calls', lost: 'none' } as const;
 /** Shared, because the stack of an error costs more than the rest of falling asleep. */
 const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
@@ -139,22 +140,28 @@ export class Host {
     return activation.instance !== undefined;
   }
 
+  /** New code need not wait for the pauses after the failures of the old. */
+  forgetFailures(kind: string): void {
+    for (const id of this.#backoffs.keys()) if (kindOfId(id) === kind) this.#backoffs.delete(id);
+  }
+
   /** From now on, new messages go back to their senders. */
   #stop(activation: Activation, ending: Ending): void {
     const { instance } = activation;
     if (instance === undefined) return;
     const { why } = ending;
+    const isHandOver = why === 'leaving' || why === 'stale';
     activation.ending ??= ending;
     void this.#context.run(instance.stop, instance, {
       reason: why === 'idle' ? fallsAsleep : endsHere,
       drain: drains[why],
-      isUnfinished: () =>
-        why === 'leaving' && (!instance.hasOpened || this.#activityOf(instance.id)?.isWorking === true),
+      isHandOver,
+      isUnfinished: () => isHandOver && (!instance.hasOpened || this.#activityOf(instance.id)?.isWorking === true),
     });
   }
 
   #activityOf(id: AgentId) {
-    return this.#parts.hosted.get(kindOfId(id))?.idle.get(id);
+    return (this.instanceOf(id)?.kind as SleepingKind | undefined)?.idle.get(id);
   }
 
   #begin(request: WakeRequest): Activation | WakeAnswer {
@@ -218,6 +225,7 @@ export class Host {
       },
       onDone: () => this.#stop(activation, { why: 'idle' }),
       onFailed: (error) => this.#stop(activation, { why: 'failed', error }),
+      onStale: () => this.#stop(activation, { why: 'stale' }),
       onLost: () => this.#stop(activation, { why: 'lost' }),
     };
   }

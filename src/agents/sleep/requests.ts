@@ -36,8 +36,9 @@ export const wakeAnswer = v.variant('is', [
   v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),
 ]);
 
-/** The answer says whether it was awake. */
-export const sleepRequest = v.object({ id, next: v.optional(node) });
+/** The answer says whether it was awake. With `isDeleted`, the messages in its mailbox are refused. */
+export const sleepRequest = v.object({ id, next: v.optional(node), isDeleted: v.optional(v.boolean()) });
+export type SleepOptions = Omit<v.InferOutput<typeof sleepRequest>, 'id'>;
 
 // For nodes that replicate only their zone.
 

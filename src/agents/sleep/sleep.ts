@@ -26,12 +26,12 @@ import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
 import { Orphans, type OrphansParts } from './orphans.ts';
-import { findRequest, hostId, kindRequest, sleepRequest, wakeRequest } from './requests.ts';
+import { findRequest, hostId, kindRequest, type SleepOptions, sleepRequest, wakeRequest } from './requests.ts';
 import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
 import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError'>,
+  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError' | 'onThrown'>,
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
     Pick<WakePlacerParts, 'membership'> {
@@ -86,7 +86,8 @@ export class Sleep {
     registry.serve(hostId, {
       wake: (request: unknown) => this.#host.wake(v.parse(wakeRequest, request)),
       sleep: (request: unknown) => {
-        const { id, next } = v.parse(sleepRequest, request);
+        const { id, next, isDeleted } = v.parse(sleepRequest, request);
+        if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
         return this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
       },
       kind: (request: unknown) => {
@@ -143,6 +144,7 @@ export class Sleep {
   define(kind: SleepingKind): void {
     const { name } = kind.config;
     this.#hosted.set(name, kind);
+    this.#host.forgetFailures(name);
     if (!this.#isDraining) {
       const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
       this.#orphans.set(name, new Orphans(parts, name));
@@ -183,7 +185,7 @@ export class Sleep {
     this.#orphans.delete(kind);
     const hasOther = (): boolean => hosts.staying(kind).some((node) => node !== this.#self);
     if (!mustEnd && !hasOther()) return;
-    const { startTimeoutMs, stopTimeoutMs } = (this.#hosted.get(kind) as SleepingKind).config;
+    const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;
     const leave = async (id: AgentId): Promise<void> => {
       await this.#host.end(id, { why: 'leaving' });
       // The casts that were left in its mailbox.
@@ -191,7 +193,7 @@ export class Sleep {
     };
     const ids = this.#host.ids().filter((id) => kindOfId(id) === kind);
     const left = Promise.all(ids.map(leave));
-    const lastAt = clock.now() + startTimeoutMs + 3 * stopTimeoutMs;
+    const lastAt = clock.now() + Math.max(startTimeoutMs, answerMs) + 3 * stopTimeoutMs;
     while ((await within(clock, checkMs, left)) === undefined && clock.now() < lastAt) {
       // Without a quorum, nothing can be released or handed over.
       if (!hasQuorum(status()) && ids.every((id) => registry.lookup(id)?.node !== this.#self)) return;
@@ -239,14 +241,14 @@ export class Sleep {
   }
 
   /** Puts an agent to sleep. Resolves with false if it was not awake. */
-  async stop(id: AgentId, options: OrderingOptions): Promise<boolean> {
+  async stop(id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
     const node = await this.#holderOf(id, options);
-    return node !== undefined && this.#stopAt(node, id, options);
+    return node !== undefined && this.#stopAt(node, id, options, how);
   }
 
-  async stopIfRegistered(id: AgentId, options: OrderingOptions): Promise<boolean> {
+  async stopIfRegistered(id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
     const node = this.has(id) ? this.#parts.registry.lookup(id)?.node : undefined;
-    return node !== undefined && this.#stopAt(node, id, options);
+    return node !== undefined && this.#stopAt(node, id, options, how);
   }
 
   /** Deletes an agent that was stopped. Resolves with false if it had no record. */
@@ -257,11 +259,11 @@ export class Sleep {
     return hadRecord;
   }
 
-  async #stopAt(node: NodeId, id: AgentId, options: OrderingOptions, next?: NodeId): Promise<boolean> {
+  async #stopAt(node: NodeId, id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
     const { signal, timeoutMs = defaultTimeoutMs } = options;
     const asked = { method: 'sleep', timeoutMs, ...(signal && { signal }) };
     try {
-      return (await this.#parts.messaging.callAt(node, hostId, { id, next }, asked)) === true;
+      return (await this.#parts.messaging.callAt(node, hostId, { id, ...how }, asked)) === true;
     } catch (error) {
       signal?.throwIfAborted();
       if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
@@ -284,7 +286,7 @@ export class Sleep {
       const why = refusal ? `That node was refused: ${refusalInWords(refusal, kind)}.` : 'No other node can take it.';
       throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });
     }
-    await this.#stopAt(from, id, options, next);
+    await this.#stopAt(from, id, options, { next });
     const { node } = await this.wake(id, { node: next }, options);
     if (node === next || (to === undefined && node !== from)) return;
     throw new QuorateError('CONFLICT', `Agent '${id}' was woken on another node at the same moment.`, { id, node });

@@ -3,7 +3,7 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { encodeReference, type ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
-import { type Clock, every } from '../../base/runtime/clock.ts';
+import { type Clock, every, pause } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
 import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
@@ -85,6 +85,14 @@ export class Archive {
     this.#stopTicking = every(this.#parts.clock, tickMs, () => this.#tick());
     this.#tick();
     return this.#restored;
+  }
+
+  /** Gives a quorum a moment to show: a node that has just started learns of it later than its first commands pass. */
+  async whenReachable(): Promise<void> {
+    const { clock } = this.#parts;
+    await this.follow();
+    const lastAt = clock.now() + readMs;
+    while (this.exists && !this.isReachable && !this.#hasStopped && clock.now() < lastAt) await pause(clock, 20);
   }
 
   async stop(): Promise<void> {

@@ -55,6 +55,7 @@ import {
   pageOfSaves,
   published,
   putSave,
+  removeOnlySave,
   type StoredSave,
   savesOf,
 } from './saves.ts';
@@ -65,11 +66,19 @@ export const maxConflicts = 3;
 /** The most ids in a page of a list, or in one deletion. With their kinds and holders, they fit into one answer. */
 const pageIds = 100;
 
+/** Whether other reducers keep something of this agent. */
+export type OwnsRows = (rows: RowReader, id: string) => boolean;
+
 export class ArchiveReducer implements RowReducer<Command, Query> {
   readonly name = 'states';
   readonly commands = commands;
   readonly queries = queries;
   readonly renewal = 'states.attend';
+  readonly #ownsRows: OwnsRows;
+
+  constructor(ownsRows: OwnsRows = () => false) {
+    this.#ownsRows = ownsRows;
+  }
 
   quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
@@ -92,7 +101,7 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
         return done();
       }
       default:
-        return asIncarnation(command, context);
+        return asIncarnation(command, this.#ownsRows, context);
     }
   }
 
@@ -167,7 +176,11 @@ function write({ id, token, save }: CommandOf<'write'>, context: RowCommandConte
   return done();
 }
 
-function asIncarnation(command: CommandOf<'attend' | 'take' | 'release'>, context: RowCommandContext): Answer {
+function asIncarnation(
+  command: CommandOf<'attend' | 'take' | 'release'>,
+  ownsRows: OwnsRows,
+  context: RowCommandContext,
+): Answer {
   const { rows } = context;
   const session = enter(command.turn, context);
   if (session === undefined) return refused('IDENTITY_IN_USE');
@@ -180,7 +193,10 @@ function asIncarnation(command: CommandOf<'attend' | 'take' | 'release'>, contex
   const { id, attempt, isUnfinished, isDoubtful } = command;
   const [last, isKept] = rows.get(attempts, [number, id]) ?? [0, false];
   if (last > attempt) return done(number);
+  const hold = validHoldOf(rows, id);
   letGo(session, id, isUnfinished, context);
+  const fallsAsleep = hold?.session === number && hold.losses !== undefined && !isUnfinished;
+  if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, ownsRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
   return done(number);
@@ -228,6 +244,17 @@ function admit(
   putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
   if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
   return undefined;
+}
+
+/** Undoes `admit` for an agent that has kept nothing, so that a mere read of a mistyped key stores nothing. */
+function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext): void {
+  const { rows, time } = context;
+  const before = savesOf(rows, id);
+  const [only, other] = before;
+  if (only === undefined || other !== undefined || only.state !== undefined) return;
+  if (rows.has(inputs, [id]) || ownsRows(rows, id)) return;
+  if (only.savedAt === 0) removeOnlySave(id, only, context);
+  else putSave(id, { ...only, until: time + deletionMs }, { before }, context);
 }
 
 /** Returns whether the agent existed, or was held. */

@@ -94,15 +94,22 @@ export function putSave(
   const [were, are] = [before, [save, ...stay.filter(isElsewhere)]].map(
     (all) => new Set(all.filter(exists).map(({ kind }) => kind)),
   ) as [Set<string>, Set<string>];
-  for (const kind of were.symmetricDifference(are)) {
-    const count = countOf(rows, kind) + (are.has(kind) ? 1 : -1);
-    if (count === 0) rows.delete(counts, [kind]);
-    else rows.put(counts, [kind], count, { node, name: kind });
-  }
+  for (const kind of were.symmetricDifference(are)) addToCount(kind, are.has(kind) ? 1 : -1, context);
   for (const kind of were.difference(are)) {
     rows.delete(inputs, [id]);
     forgetOrphan(kind, id, context);
   }
+}
+
+export function removeOnlySave(id: string, save: StoredSave, context: RowCommandContext): void {
+  context.rows.delete(saves, keyOf(id, save));
+  addToCount(save.kind, -1, context);
+}
+
+function addToCount(kind: string, by: number, { rows, client: node }: RowCommandContext): void {
+  const count = countOf(rows, kind) + by;
+  if (count === 0) rows.delete(counts, [kind]);
+  else rows.put(counts, [kind], count, { node, name: kind });
 }
 
 export function forgetDeletion({ key, at }: RowDeadline, { rows }: RowContext): void {

@@ -7,6 +7,7 @@ import { isNonRetryable } from '../../base/thrown.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import { ifHandlerThrows } from '../../protocols/messaging/current-call.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
 import { errorIn, restarted } from './errors.ts';
 import { formatOffset, offsetPattern } from './offsets.ts';
@@ -54,7 +55,9 @@ export interface HandleParts extends Omit<NamedParts, 'info'> {
   /** What every `open` and `append` sends. */
   readonly config: Omit<Part<'append'>, 'name' | 'items'>;
   /** The agent that the handle belongs to. */
-  readonly owner?: { readonly signal: AbortSignal; keepAwake(work: Promise<unknown>): void } | undefined;
+  readonly owner?:
+    | { readonly id: string; readonly signal: AbortSignal; keepAwake(work: Promise<unknown>): void }
+    | undefined;
 }
 
 export class StreamHandle<T> implements Stream<T> {
@@ -67,6 +70,13 @@ export class StreamHandle<T> implements Stream<T> {
   }
 
   async open(options?: OpenStreamOptions): Promise<Writer<T>> {
+    const { owner, tools } = this.#parts;
+    const writer = await this.#open(options);
+    if (owner !== undefined) ifHandlerThrows(owner.id, () => writer.abortUnlessUsed(tools.clock));
+    return writer;
+  }
+
+  async #open(options: OpenStreamOptions | undefined): Promise<Writer<T>> {
     const { token, graceMs, signal } = checkCall('open', openArguments, options);
     const { writing, name, config, owner } = this.#parts;
     // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
@@ -78,7 +88,7 @@ export class StreamHandle<T> implements Stream<T> {
 
   async pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void> {
     checked(sourceArgument, { source });
-    const writer = await this.open(options);
+    const writer = await this.#open(options);
     await writer.pipe(source, (error) => options?.token !== undefined && !isNonRetryable(error));
   }
 

@@ -2,7 +2,6 @@
 import * as v from 'valibot';
 import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import type { AgentId } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
@@ -40,7 +39,6 @@ export interface StreamsParts extends Pick<HandleParts, 'tools' | 'coordination'
 
 /** One instance of an agent. */
 export interface StreamOwner extends NonNullable<HandleParts['owner']> {
-  readonly id: AgentId;
   readonly token: number | undefined;
 }
 

@@ -2,6 +2,7 @@
 import { whenSettled } from '../../base/catching.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { describeThrown } from '../../base/thrown.ts';
@@ -13,6 +14,9 @@ import type { StreamWriter } from './streams.ts';
 
 /** `pipeFrom` waits while this much is not stored. */
 const pipedBytes = 512 * 1024;
+
+/** How long a writer may stay unused after the handler that opened it has thrown. Milliseconds. */
+const unusedMs = 30_000;
 
 export interface WriterParts extends Pick<QueueParts<'write'>, 'sender' | 'backlog' | 'part'> {
   /** Interrupts the stream. */
@@ -34,6 +38,7 @@ export class Writer<T> implements StreamWriter<T> {
   #closing: { readonly how: Ending['how']; readonly done: Promise<void> } | undefined;
   /** One promise serves all the items of a batch. */
   #written: { readonly batch: object; readonly done: Promise<void> } | undefined;
+  #unused: Timer | undefined;
 
   constructor(parts: WriterParts) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -73,6 +78,7 @@ export class Writer<T> implements StreamWriter<T> {
   write(value: T): Promise<void> {
     this.signal.throwIfAborted();
     if (this.#closing !== undefined) throw closed(this.#parts.part.name);
+    this.#unused?.cancel();
     const batch = this.#queue.push(value);
     if (this.#written?.batch !== batch.promise) {
       this.#written = { batch: batch.promise, done: batch.promise.then(() => undefined) };
@@ -93,6 +99,13 @@ export class Writer<T> implements StreamWriter<T> {
   abort(error: unknown): void {
     if (this.#closing === undefined) ignorePromise(this.#close({ how: 'interrupted', error: stored(error) }));
     this.#failed.abort(error);
+  }
+
+  /** For a writer whose handler has thrown. That may have passed it on first, which the next write shows. */
+  abortUnlessUsed(clock: Clock): void {
+    const error = new Error('The handler that opened the stream threw, and did not end it.');
+    this.#unused = clock.after(unusedMs, () => this.abort(error));
+    void this.left.then(() => this.#unused?.cancel());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

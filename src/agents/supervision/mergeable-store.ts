@@ -10,7 +10,7 @@ import type { Value } from '../../base/value.ts';
 import { inlineOf, sizeOfSaved } from '../states/inline.ts';
 import type { SavedStates } from '../states/saved-states.ts';
 import { encodeState, SaveQueue, type StateStore } from '../states/state-store.ts';
-import { type Saved, savedOf } from '../states/version-vector.ts';
+import { includes, type Saved, savedOf } from '../states/version-vector.ts';
 import type { Run } from './known-agents.ts';
 import { nextRun, type Spec } from './spec.ts';
 import type { SpecStore } from './spec-store.ts';
@@ -84,11 +84,14 @@ export class MergeableStore implements StateStore {
   /** Returns the spec under which the run may save. Throws `NOT_REGISTERED`. */
   #spec(): Spec {
     const { specs } = this.#parts;
-    const { id, term } = this.#run;
+    const { id, term, saved } = this.#run;
     const spec = specs.newest(id)?.spec;
     // The node that stopped the agent may have seen only an earlier term.
     const isEnding = spec?.ending !== undefined && spec.term <= nextRun(term);
-    if (spec !== undefined && (isEnding || (spec.term === term && spec.host === specs.self))) return spec;
+    // A save without a state is a deletion. A handler that has outlasted its run must not undo that.
+    const isDeleted =
+      isEnding && spec.state === undefined && spec.stored === undefined && !includes(saved ?? spec, spec);
+    if (spec !== undefined && !isDeleted && (isEnding || (spec.term === term && spec.host === specs.self))) return spec;
     const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
     throw new QuorateError('NOT_REGISTERED', text, { agent: id });
   }

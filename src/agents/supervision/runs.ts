@@ -49,6 +49,8 @@ const mostAvoided = 16;
 const takeOverMs = 10_000;
 /** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
 const grantEnded = new Error('Its grant has ended.');
+/** Nor is this: its code was replaced, or its memory differs from what it could save. */
+const stale = new Error('It must start again.');
 const finishesAtOnce =
   "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
 
@@ -108,6 +110,17 @@ export class Runs {
       await this.#gone(run);
     });
     await Promise.all([...moving, ...[...leaving, ...pinned].map((run) => this.#gone(run))]);
+  }
+
+  /** Starts the agents of a kind again, with its present definition. */
+  refreshAll(kind: string): void {
+    for (const { run } of [...this.#agents.all()]) if (run?.kind === kind) this.#refresh(run);
+  }
+
+  /** A temporary agent never starts again, so it goes on as it is. */
+  #refresh(run: Run): void {
+    if (run.instance.isStopping || this.#kinds.get(run.kind)?.config.restart === 'temporary') return;
+    this.#parts.spawn(run.id, this.#ended(run, stale));
   }
 
   #isPinned({ id }: Run): boolean {
@@ -171,6 +184,7 @@ export class Runs {
       },
       onDone: () => ended(undefined),
       onFailed: ended,
+      onStale: () => this.#refresh(run()),
       onLost: (event) => {
         if (event !== undefined) this.#onLost(run(), event);
         else if (!run().instance.isStopping) ended(grantEnded);
@@ -235,15 +249,15 @@ export class Runs {
   }
 
   /** New messages wait, and follow the agent to its next node. */
-  #end({ instance }: Run, reason: Error): Promise<void> {
-    return this.#context.run(instance.stop, instance, { reason, drain: 'calls' });
+  #end({ instance }: Run, reason: Error, isHandOver = false): Promise<void> {
+    return this.#context.run(instance.stop, instance, { reason, drain: 'calls', isHandOver });
   }
 
   /** Handles a run that finished or failed; `error` is undefined if it finished. */
   async #ended(run: Run, error: unknown): Promise<void> {
     const { id } = run;
     if (this.get(id) !== run) return;
-    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }), error === stale);
     await run.instance.leave();
     if (this.get(id) === run) this.#agents.setRun(id, undefined);
     const spec = this.#specs.ofRun(id, run.term);
@@ -260,7 +274,11 @@ export class Runs {
       this.#specs.end(id, 'done');
       return;
     }
-    if (thrown === undefined ? ranMs >= shortestRunMs : thrown === grantEnded && restart !== 'temporary') {
+    if (
+      thrown === undefined
+        ? ranMs >= shortestRunMs
+        : (thrown === grantEnded || thrown === stale) && restart !== 'temporary'
+    ) {
       this.#specs.write(id, spec, { term, failures: 0, avoid: [] });
       return;
     }
@@ -322,7 +340,7 @@ export class Runs {
 
   async #handOver(run: Run, host: NodeId | undefined): Promise<void> {
     const { id } = run;
-    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }));
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }), true);
     const spec = this.#specs.newest(id)?.spec;
     if (spec?.term !== run.term) return;
     this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host, next: undefined });

@@ -118,7 +118,7 @@ export class StateReplicator {
 
   /** Deletes the state of an agent that has ended. Returns false if it had none. Throws `NO_QUORUM` and `CONFLICT`. */
   async erase(id: AgentId): Promise<boolean> {
-    await this.#archive.follow();
+    await this.#archive.whenReachable();
     let archived = await this.#readEnded(id);
     // A run that has not heard of its end may still hold the record.
     const isRecorded = this.#specs.newest(id)?.spec.isRecorded === true || archived?.some(isFenced) === true;
@@ -134,7 +134,12 @@ export class StateReplicator {
       ...(former === undefined ? [] : [former]),
     ];
     const kind = all.findLast(({ state, stored }) => state !== undefined || stored !== undefined)?.kind;
-    if (kind === undefined) return hadState;
+    if (kind === undefined) {
+      // A handler that outlasts its run may be about to make the first save.
+      if (former?.hasWorked === true && !isRecorded)
+        this.#specs.write(id, former, this.#specs.nextSave(id, former, former, undefined));
+      return hadState;
+    }
     const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
     const deletion = this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined);
     this.#specs.write(id, spec, deletion);

@@ -147,13 +147,14 @@ export class Supervisor {
 
   /** Throws `ALREADY_EXISTS`. */
   define(kind: HostedKind): void {
-    const { name } = kind.config;
-    if (this.#kinds.has(name)) {
-      const text = `This node hosts the kind '${name}' already. Dispose of the first definition, or choose another name.`;
+    const { name, replace } = kind.config;
+    if (this.#kinds.has(name) && !replace) {
+      const text = `This node hosts the kind '${name}' already. Pass 'replace: true' to replace its code, or choose another name.`;
       throw new QuorateError('ALREADY_EXISTS', text, { kind: name });
     }
     this.#offer(kind, this.#runs.isLeaving);
     this.#kinds.set(name, kind);
+    if (replace) this.#runs.refreshAll(name);
     void this.#parts.states.archive.follow();
     this.checkAll();
   }
@@ -164,7 +165,8 @@ export class Supervisor {
     if (this.#kinds.get(name) !== kind) return;
     this.#offer(kind, true);
     await this.#runs.clear((run) => run.kind === name, true);
-    if (this.#kinds.get(name) === kind) this.#kinds.delete(name);
+    if (this.#kinds.get(name) !== kind) return;
+    this.#kinds.delete(name);
     if (!this.#hasStopped) this.specs.hosts.withdraw(name);
   }
 

@@ -24,7 +24,7 @@ export type Tries = {
 };
 
 export interface AttemptParts {
-  readonly tools: Pick<CoordinationTools, 'clock' | 'rng' | 'telemetry' | 'onError'>;
+  readonly tools: Pick<CoordinationTools, 'clock' | 'rng' | 'telemetry' | 'onError' | 'onThrown'>;
   readonly id: string;
   readonly workflow: string;
   readonly token: number;
@@ -267,6 +267,7 @@ export class Attempts {
         return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
       }
       unwanted.throwIfAborted();
+      if (error !== abandoned) tools.onThrown?.(error, `Step '${name}' of run '${id}'`);
       return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
     } finally {
       late?.[Symbol.dispose]();

@@ -41,7 +41,10 @@ import type { RunEnd } from './run-result.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
-  readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError'>;
+  readonly tools: Pick<
+    CoordinationTools,
+    'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError' | 'onThrown'
+  >;
   readonly code: (execution: Execution, input: Value) => unknown;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
@@ -282,6 +285,7 @@ export class Execution {
       if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
       this.#end = end;
     } catch (error) {
+      if (!this.#over.aborted) this.#parts.tools.onThrown?.(error, `Run '${this.id}'`);
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
     void this.#deliver();

@@ -3,6 +3,7 @@
  * readable names. A repeated message is logged only once a minute, with a count.
  */
 
+import { isOneOf } from '../catching.ts';
 import { messageOf, stackOf } from '../errors.ts';
 import { endOfId, isNodeId } from '../identity/node-id.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -57,6 +58,21 @@ const maxKnown = 256;
 const maxLoggedBytes = 4_096;
 
 type Level = keyof Logger;
+
+/** Receives what the application's code threw, which travels on without its stack. `what` begins a sentence. */
+export type OnThrown = (thrown: unknown, what: string) => void;
+
+const mistakes = [TypeError, ReferenceError, RangeError, SyntaxError];
+
+/** Logs stacks. Most errors are thrown on purpose, so only those that point to a mistake in the code are warnings. */
+export const stacksTo =
+  (logger: Logger): OnThrown =>
+  (thrown, what) => {
+    const level = isOneOf(thrown, ...mistakes) ? 'warn' : 'debug';
+    logger[level](`${what} threw: ${messageOf(thrown).slice(0, maxLoggedBytes)}`, {
+      stack: stackOf(thrown)?.slice(-maxLoggedBytes),
+    });
+  };
 
 export class Log {
   readonly #options: LogOptions;

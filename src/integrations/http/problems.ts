@@ -84,6 +84,7 @@ export const statuses: Readonly<Record<ErrorCode, number>> = {
 
 const rejections: ReadonlyMap<unknown, number> = new Map([
   ['no-such-agent', 404],
+  ['agent-deleted', 404],
   ['no-such-method', 404],
   ['invalid-message', 400],
   ['rate-limited', 429],

@@ -6,6 +6,7 @@
  */
 
 import type { StuckAgents } from '../../agents/agents.ts';
+import type { FailingCalls } from '../../agents/schedules/calls.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
@@ -33,6 +34,7 @@ export interface HealthFacts {
   /** Why agents cannot run here yet. */
   readonly agentsHeld?: string | undefined;
   readonly agentsStuck?: StuckAgents | undefined;
+  readonly alarmsFailing?: FailingCalls | undefined;
   readonly documents?: DocumentProblems;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
@@ -102,6 +104,7 @@ export function* symptoms(
     const found = count === 1 ? 'an agent cannot start' : `${count} agents cannot start`;
     yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
   }
+  if (facts.alarmsFailing !== undefined) yield ofAlarms(facts.alarmsFailing);
   if (facts.documents !== undefined) yield* ofDocuments(facts.documents);
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {
@@ -110,6 +113,11 @@ export function* symptoms(
     const decides = lost === undefined && coordination.quorum > 0;
     yield (decides ? warn : unready)('link', isolation, advice);
   }
+}
+
+function ofAlarms({ count, key, error }: FailingCalls): Finding {
+  const found = count === 1 ? 'an alarm fails, and is tried again' : `${count} alarms fail, and are tried again`;
+  return warn('alarms', found, printable(`Mend the cause, or delete the alarm. The last error of ${key}: ${error}`));
 }
 
 function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {

@@ -4,6 +4,7 @@ import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
+import { stacksTo } from '../../base/reporting/log.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
@@ -38,6 +39,7 @@ export function agentsOver<Custom>(
     clock,
     rng,
     onError,
+    onThrown: stacksTo(options.logger),
     isMeasured: options.measureCapacity,
     isSmallerSide: () => isSmallerSide(parts.membership),
     isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),

@@ -1,6 +1,7 @@
 /** Helpers for coordination in a single process (local-coordination.ts) and in a cluster (coordination.ts). */
 
 import { isQuorateError } from '../../base/errors.ts';
+import { stacksTo } from '../../base/reporting/log.ts';
 import { type ClientParts, CommandClient } from '../../protocols/coordination/client/client.ts';
 import type { Ordering } from '../../protocols/coordination/client/ordering.ts';
 import { Sessions } from '../../protocols/coordination/client/session.ts';
@@ -41,6 +42,7 @@ export function toolsFor<Custom>(
     telemetry,
     sign: (bytes) => identity.sign(bytes),
     onError,
+    onThrown: stacksTo(options.logger),
   };
 }
 

@@ -84,6 +84,11 @@ export class AgentQueues {
     return { isBusy: queue?.mailbox.idle === false, ended: queue?.ended ?? 0 };
   }
 
+  /** Whether a caller still waits for the reply of a running handler. */
+  isAwaited(agent: AgentId): boolean {
+    return this.byAgent.get(agent)?.running.some(({ expectsReply, answered }) => expectsReply && !answered) === true;
+  }
+
   mailboxes(): MailboxStatus[] {
     return [...this.byAgent].map(([agent, { mailbox }]) => ({
       agent,
@@ -163,6 +168,7 @@ export class AgentQueues {
     const queue: AgentQueue = {
       mailbox: new Mailbox(limit('concurrency'), limit('mailboxSize')),
       admits: ofKind?.admits,
+      isOfKind: ofKind !== undefined,
       running: [],
       stale: false,
       ended: 0,

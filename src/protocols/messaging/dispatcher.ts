@@ -5,6 +5,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { QuorateError } from '../../base/errors.ts';
+import type { OnThrown } from '../../base/reporting/log.ts';
 import type { Activity } from '../../base/reporting/telemetry.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
@@ -36,7 +37,14 @@ export interface DispatcherOptions extends AgentQueuesOptions {
   readonly begin: ((invocation: Invocation) => Activity) | undefined;
   /** Receives errors that have no caller: from handlers of casts, and from closing a streamed reply. */
   readonly onError: (error: unknown, agent: AgentId) => void;
+  readonly onThrown?: OnThrown | undefined;
 }
+
+/**
+ * Asked when the turn of a message with this `from` has come. A sender that can recall its messages answers whether this
+ * one is still wanted. Undefined for all other senders.
+ */
+export type Confirm = (from: string) => Promise<boolean> | undefined;
 
 /** `resolved.then` schedules a microtask at half the cost of `queueMicrotask`. */
 const resolved = Promise.resolve();
@@ -45,6 +53,7 @@ export class Dispatcher implements RunHost {
   readonly clock: Clock;
   readonly counters: DispatcherCounters = { invocations: 0, failures: 0, refused: 0 };
   readonly queues: AgentQueues;
+  confirm: Confirm | undefined;
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
   readonly #keyed: KeyedRuns;
@@ -158,13 +167,27 @@ export class Dispatcher implements RunHost {
     return false;
   }
 
-  /** Runs the message after its asynchronous validation has passed. The message keeps its slot in the meantime. */
-  async #runWhenChecked(queue: AgentQueue, invocation: Invocation, verdict: Promise<StandardSchemaV1.Result<unknown>>) {
-    invocation.phase = 'scheduled';
+  /** Begins the next check that must pass before the handler runs, if there is one. A check that fails has answered. */
+  #nextCheck(invocation: Invocation): Promise<boolean> | undefined {
+    const { verdict, callerAgent } = invocation;
     invocation.verdict = undefined;
+    if (verdict !== undefined) return verdict.then((result) => this.#accept(invocation, result));
+    if (callerAgent === undefined) return undefined;
+    return this.confirm?.(callerAgent)?.then((isWanted) => {
+      // Such a sender is no agent, and repeats a call that fails.
+      invocation.callerAgent = undefined;
+      invocation.expectsReply = false;
+      if (!isWanted) invocation.reply(undefined);
+      return isWanted;
+    });
+  }
+
+  /** The message keeps its slot in the meantime. */
+  async #runWhenChecked(queue: AgentQueue, invocation: Invocation, check: Promise<boolean>): Promise<void> {
+    invocation.phase = 'scheduled';
     invocation.arm();
     try {
-      if (this.#accept(invocation, await verdict)) {
+      if (await check) {
         this.#schedule(invocation);
         return;
       }
@@ -213,6 +236,20 @@ export class Dispatcher implements RunHost {
     this.#options.onError(error, agent);
   }
 
+  /** Call it when a handler or its stream of replies has thrown, before its slot is freed. */
+  threw({ agent, method, onThrow }: Invocation, thrown: unknown): void {
+    this.#options.onThrown?.(thrown, `The handler of ${method === '' ? agent : `${agent}.${method}`}`);
+    for (const listener of onThrow ?? []) listener();
+  }
+
+  /** Refuses the messages that wait for an agent. Only with `agent-gone` do they follow it. */
+  refuseWaiting(agent: AgentId, reason: 'agent-gone' | 'agent-deleted'): void {
+    for (const waiting of this.queues.byAgent.get(agent)?.mailbox.clear() ?? []) {
+      this.#refuse(waiting, rejected(agent, reason));
+      this.#ended();
+    }
+  }
+
   #refuse(invocation: Invocation, error: QuorateError): void {
     this.counters.refused += 1;
     invocation.end();
@@ -243,8 +280,9 @@ export class Dispatcher implements RunHost {
   };
 
   #run(queue: AgentQueue, invocation: Invocation): void {
-    if (invocation.verdict !== undefined) {
-      void this.#runWhenChecked(queue, invocation, invocation.verdict);
+    const check = this.#nextCheck(invocation);
+    if (check !== undefined) {
+      void this.#runWhenChecked(queue, invocation, check);
       return;
     }
     invocation.phase = 'running';
@@ -279,6 +317,7 @@ export class Dispatcher implements RunHost {
 
   #failed(queue: AgentQueue, invocation: Invocation, thrown: unknown): void {
     this.counters.failures += 1;
+    this.threw(invocation, thrown);
     const error = handlerFailed(invocation.agent, invocation.method, thrown);
     invocation.activity?.end(error);
     invocation.fail(error);
@@ -334,10 +373,7 @@ export class Dispatcher implements RunHost {
     queue.hanging = undefined;
     queue.mailbox.isHeld = false;
     queue.stale = true;
-    for (const waiting of queue.mailbox.clear()) {
-      this.#refuse(waiting, rejected(agent, 'agent-gone'));
-      this.#ended();
-    }
+    this.refuseWaiting(agent, 'agent-gone');
     for (const running of [...queue.running]) running.abort(unknownOutcome(agent, 'agent-gone'));
     if (queue.mailbox.idle) this.queues.forget(agent, queue);
   }

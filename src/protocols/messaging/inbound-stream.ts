@@ -5,6 +5,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
+import { asCall } from './current-call.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { FrameReader } from './frame-reader.ts';
 import {
@@ -88,7 +89,9 @@ export class InboundStream {
 
   /** Sends the handler's items. Calls `ended` once its iterable is closed. */
   async stream(items: AsyncIterable<unknown>, ended: () => void): Promise<void> {
-    const end = await this.#pump.run(items);
+    const run = this.#run as StreamRun;
+    const end = await asCall(run, () => this.#pump.run(items));
+    if (end.kind === 'threw') this.#host.dispatcher.threw(run, end.error);
     ended();
     this.#finish(end);
   }

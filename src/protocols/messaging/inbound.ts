@@ -232,6 +232,8 @@ abstract class InboundInvocation extends Invocation {
 export type { InboundInvocation };
 
 class InboundCall extends InboundInvocation {
+  override expectsReply = true;
+
   protected override sendReply(value: unknown): void {
     this.release();
     const head = this.inbound.headForAnswer();

@@ -13,6 +13,7 @@ import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { CallerNode } from './caller.ts';
+import { asCall } from './current-call.ts';
 import type { KindRules } from './limits.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';
@@ -54,6 +55,7 @@ export interface InvocationHost {
 export interface AgentQueue {
   readonly mailbox: Mailbox<Invocation>;
   readonly admits: KindRules['admits'];
+  readonly isOfKind: boolean;
   /** Unordered. Each invocation stores its own index in `index`. */
   readonly running: Invocation[];
   /** True if the agent's limits changed while it was busy. */
@@ -77,7 +79,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   /** The payload, or the output of the agent's schema if it has one. Cleared when it is no longer needed. */
   message: unknown;
   readonly callerNode: CallerNode;
-  readonly callerAgent: AgentId | undefined;
+  callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
   readonly claim: number | undefined;
@@ -94,6 +96,8 @@ export abstract class Invocation implements CallContext, MailboxItem {
   endedBefore = 0;
   answered = false;
   withdrawn = false;
+  /** Whether its sender waits for one reply, and would not send it again if it were cut short. */
+  expectsReply = false;
   /** True if a local handler sent the message. Such messages are accepted while draining. */
   nested = false;
   /** The handler at the time the message was accepted. A later registration of the same id does not receive it. */
@@ -103,6 +107,8 @@ export abstract class Invocation implements CallContext, MailboxItem {
   verdict: Promise<StandardSchemaV1.Result<unknown>> | undefined = undefined;
   /** The keyed run that this invocation waits for, if it has an idempotency key. */
   joined: { leave(waiter: Invocation, error: QuorateError): void } | undefined = undefined;
+  /** See `ifHandlerThrows`. */
+  onThrow: Set<() => void> | undefined = undefined;
   protected readonly dispatcher: InvocationHost;
   #controller: AbortController | undefined;
   #abortedWith: QuorateError | undefined;
@@ -150,7 +156,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   }
 
   runHandler(): unknown {
-    return this.run?.call(this.handler, this.message as never, this);
+    return asCall(this, () => this.run?.call(this.handler, this.message as never, this));
   }
 
   remainingMs(): number {
@@ -240,6 +246,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   /** Marks the invocation as ended: its handler has finished, or will never run. */
   end(): void {
     this.phase = 'ended';
+    this.onThrow = undefined;
     this.dropMessage();
   }
 

@@ -104,6 +104,7 @@ export class KeyedRun extends Invocation {
     super(dispatcher, first.agent, first.message, first.deadlineAt, headerOf(first));
     this.#first = first;
     this.nested = first.nested;
+    this.expectsReply = first.expectsReply;
     this.#mostBytes = mostBytes;
     this.#receipts = receipts;
   }

@@ -8,6 +8,7 @@ import { handlerFailed, isGone } from './outcome.ts';
 import { linkCancellation, type Outgoing, type SendOn } from './outgoing.ts';
 
 export class LocalCall extends Invocation {
+  override expectsReply = true;
   readonly #outgoing: Outgoing;
   readonly #sendOn: SendOn;
   readonly #resolve: (value: never) => void;

@@ -9,6 +9,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { StreamOptions } from './call-options.ts';
+import { asCall } from './current-call.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { Invocation } from './invocation.ts';
 import { handlerFailed, noAnswer } from './outcome.ts';
@@ -131,8 +132,14 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
 
   async #pull(): Promise<IteratorResult<unknown>> {
     this.#items ??= await this.#run.opened;
-    const { done = false, value } = await this.#items.next();
-    return { done, value: copyPayload(value) };
+    const items = this.#items;
+    try {
+      const { done = false, value } = await asCall(this.#run, () => items.next());
+      return { done, value: copyPayload(value) };
+    } catch (error) {
+      this.#dispatcher.threw(this.#run, error);
+      throw error;
+    }
   }
 
   #took(result: IteratorResult<unknown>): void {

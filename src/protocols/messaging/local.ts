@@ -11,6 +11,7 @@ import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { OnThrown } from '../../base/reporting/log.ts';
 import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { openedLater } from '../../base/runtime/closable.ts';
@@ -54,6 +55,7 @@ export interface LocalMessagingOptions {
    * Receives errors that have no caller: from handlers of casts, from closing iterables, and from violated invariants.
    */
   readonly onError: (error: unknown, where: string) => void;
+  readonly onThrown?: OnThrown | undefined;
 }
 
 export interface MessagingStatus {
@@ -70,7 +72,7 @@ export interface MessagingStatus {
 export class LocalMessaging implements Messaging {
   readonly self: NodeId;
   readonly limits: MessagingLimits;
-  protected readonly dispatcher: Dispatcher;
+  readonly dispatcher: Dispatcher;
   protected readonly registry: AgentLocator;
   protected readonly clock: Clock;
   protected readonly onError: (error: unknown, where: string) => void;
@@ -100,6 +102,7 @@ export class LocalMessaging implements Messaging {
       sendOn: (...message) => this.router.sendOn(...message),
       rulesOfKind: (agent) => this.managed.manager?.rulesOf(agent),
       receipts: options.receipts,
+      onThrown: options.onThrown,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),
     });

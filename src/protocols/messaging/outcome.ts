@@ -20,6 +20,7 @@ export type RejectedReason =
   | 'draining'
   | 'stream-limit'
   | 'agent-gone'
+  | 'agent-deleted'
   | 'circuit-open'
   | 'rate-limited';
 /** `data.reason` of `UNKNOWN_OUTCOME`: what went wrong after the message was sent. */
@@ -94,6 +95,7 @@ const rejectedText: Record<Exclude<RejectedReason, 'no-such-method' | 'invalid-m
   draining: 'its node is shutting down; another agent may take the call',
   'stream-limit': 'too many streams are open; close some first',
   'agent-gone': 'it was unregistered while the message waited',
+  'agent-deleted': 'it was deleted while the message waited; sending again starts a new agent',
   'circuit-open': 'its circuit breaker is open; try again after data.retryAfterMs, or name fallback agents',
   'rate-limited': 'a rate limit of this node is used up; try again after data.retryAfterMs',
 };

@@ -1,6 +1,6 @@
 /** Alarms, while their agents sleep, move, die and are deleted. */
 import { expect, it } from 'vitest';
-import type { AgentContext, AlarmOptions, Mesh } from '../../../src/index.ts';
+import type { AgentContext, AlarmOptions, CallContext, Mesh } from '../../../src/index.ts';
 import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 
 /** Node 0 hosts nothing. */
@@ -19,6 +19,15 @@ async function clocks(options: Partial<SimulationOptions> = {}) {
         await mesh.advance(ms);
         signal.throwIfAborted();
         log.push('ends');
+      },
+      async change([name, alarm]: [string, AlarmOptions | undefined]) {
+        await mesh.advance(3_000);
+        await (alarm === undefined ? alarms.delete(name) : alarms.set(name, alarm));
+      },
+      async changeOwn(alarm: AlarmOptions | undefined, call: CallContext) {
+        await this.change(['changeOwn', alarm]);
+        await mesh.advance(1_000);
+        if (log.push(`aborted: ${call.signal.aborted}, from: ${call.callerAgent}`) === 1) throw new Error('confused');
       },
       fail() {
         log.push('fails');
@@ -117,15 +126,79 @@ it('a recurring alarm keeps its beat when it is set again, until it is deleted',
   expect(log).toEqual(['tick', 'tick', 'tick']);
 });
 
-it('a handler that throws is called five times, unless its alarm is deleted', async () => {
+it('a handler that throws is called again and shows in health, until its alarm is deleted', async () => {
+  await using scene = await clocks();
+  const { mesh, caller, set, get, log, stored } = scene;
+  const findings = () => caller.health().findings.filter(({ check }) => check === 'alarms');
+  expect(findings()).toEqual([]);
+  await set('fail', { delayMs: 0 });
+  await mesh.advance(140_000);
+  expect([log.length, await stored()]).toEqual([8, ['waiting']]);
+  expect(findings()).toMatchObject([{ advice: expect.stringMatching(/clock\/ada#fail.*confused/) }]);
+  expect([await get().delete('fail'), await stored()]).toEqual([true, []]);
+  await mesh.advance(140_000);
+  expect([log.length, findings()]).toEqual([8, []]);
+});
+
+it('the pauses of a recurring alarm that fails do not outgrow its interval', async () => {
+  await using scene = await clocks();
+  const { mesh, set, log } = scene;
+  await set('fail', { everyMs: 60_000 });
+  await mesh.advance(59_000);
+  for (let tick = 0; tick < 3; tick++) {
+    await mesh.advance(60_000);
+    expect(log.splice(0)).toHaveLength(6); // After 0, 1, 3, 7, 15 and 31 s.
+  }
+});
+
+it.each([
+  ['deleted', undefined, []],
+  ['postponed', { delayMs: 20_000, input: 'new' }, ['new']],
+])('an alarm that is %s while its call is in the mailbox does not ring', async (_, alarm, later) => {
   await using scene = await clocks();
   const { mesh, set, get, log, stored } = scene;
-  await set('fail', { delayMs: 0 });
-  await mesh.advance(2_000);
-  expect([await get().delete('fail'), await stored(), log.splice(0)]).toEqual([true, [], ['fails', 'fails']]);
-  await set('fail', { delayMs: 0 });
+  await set('ring', { delayMs: 1_000, input: 'old' });
+  await get().change(['ring', alarm]);
+  await mesh.advance(10_000);
+  expect(log).toEqual([]);
+  await mesh.advance(20_000);
+  expect([log, await stored()]).toEqual([later, []]);
+});
+
+it.each([
+  ['deletes', undefined, 1],
+  ['sets', { delayMs: 3_600_000 }, 2],
+])('a handler that %s its own alarm goes on, and is repeated only if that is still set', async (_, alarm, runs) => {
+  await using scene = await clocks();
+  const { mesh, set, log } = scene;
+  await set('changeOwn', { delayMs: 0, input: alarm });
+  await mesh.advance(20_000);
+  expect(log).toEqual(Array(runs).fill('aborted: false, from: undefined'));
+});
+
+it('deleting an alarm drops all its failing calls, however many', async () => {
+  await using scene = await clocks();
+  const { mesh, set, get, stored } = scene;
+  for (let call = 0; call < 30; call++) {
+    await set('fail', { delayMs: 0 });
+    await mesh.advance(700);
+  }
+  expect(await stored()).toHaveLength(30);
+  expect(await get().delete('fail')).toBe(true);
   await mesh.advance(40_000);
-  expect([log.length, await stored()]).toEqual([5, ['failed']]);
+  expect(await stored()).toEqual([]);
+});
+
+it('a factory that sets an alarm does not recall the call that has woken it', async () => {
+  await using mesh = await simulateMesh({ nodes: 1 });
+  let rings = 0;
+  const factory = async ({ alarms }: AgentContext) => {
+    await alarms.set('ring', { delayMs: 10_000 });
+    return { ring: () => ++rings };
+  };
+  await mesh.nodes[0]!.agents.define('clock', factory, { idleMs: 1_000 }).start();
+  await mesh.advance(35_000);
+  expect(rings).toBe(3);
 });
 
 it.each(['delete', 'deleteAll'])('no alarm brings an agent back after %s', async (how) => {

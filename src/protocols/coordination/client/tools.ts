@@ -1,6 +1,7 @@
 /** The dependencies of the coordination handles (locks, barriers, auctions …). */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { OnThrown } from '../../../base/reporting/log.ts';
 import type { Telemetry } from '../../../base/reporting/telemetry.ts';
 import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -34,4 +35,5 @@ export interface CoordinationTools {
   readonly telemetry?: Telemetry | undefined;
   sign(bytes: Uint8Array): Uint8Array;
   readonly onError: (error: unknown, where: string) => void;
+  readonly onThrown?: OnThrown | undefined;
 }

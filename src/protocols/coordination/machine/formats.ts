@@ -27,10 +27,12 @@ export interface Features {
   readonly stamps: boolean;
   /** A schedule names the old work that its ticks wait for. */
   readonly blockers: boolean;
+  /** An agent that falls asleep and has kept nothing leaves no record. */
+  readonly dropsBlank: boolean;
 }
 
-const inFormat6: Features = { stamps: false, blockers: false };
-const inFormat7: Features = { stamps: true, blockers: true };
+const inFormat6: Features = { stamps: false, blockers: false, dropsBlank: false };
+const inFormat7: Features = { stamps: true, blockers: true, dropsBlank: true };
 
 export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
 
@@ -38,15 +40,17 @@ interface Request {
   readonly kind: string;
   readonly format?: number | undefined;
   readonly room?: unknown;
+  readonly recalls?: unknown;
   readonly parts?: readonly object[];
 }
 
 /** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
-export function isKnownIn(format: number, { kind, format: asked, room, parts }: Request): boolean {
+export function isKnownIn(format: number, { kind, format: asked, room, parts, recalls }: Request): boolean {
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (format >= 7) return true;
   if (kind === 'storage.quota') return room === undefined;
   if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part);
+  if (kind.startsWith('schedules.')) return kind !== 'schedules.ring' && recalls === undefined;
   return !kind.startsWith('sessions.');
 }
 

@@ -192,7 +192,10 @@ export class WorkerPool<Input, Result> implements Slots {
       // Not `task.finish(result)`: a handler that finishes its own task would then wait for itself.
       await underLease(work, `The work on task '${task.key}'`, leaseMs, tools, onError).then(
         (result) => task.handOver(result),
-        (error: unknown) => task.fail(error),
+        (error: unknown) => {
+          tools.onThrown?.(error, `The work on task '${task.key}'`);
+          return task.fail(error);
+        },
       );
     } catch (error) {
       if (error !== this.#over.reason) onError(error);

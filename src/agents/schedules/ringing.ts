@@ -1,0 +1,27 @@
+/**
+ * The call of an alarm may wait in a mailbox while a handler deletes or postpones the alarm. So the call names itself
+ * in `from`, and when its turn comes, the agent's node asks the validators whether it still rings.
+ */
+import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
+import type { CommandClient } from '../../protocols/coordination/client/client.ts';
+import { accepted } from './commands.ts';
+
+/** No agent can have such an id. */
+const sender = /^quorate\talarm\t(\d{1,16})$/;
+
+/** Returns the `from` of a call. The key of its task ends with its token. */
+export const senderOfAlarm = (key: string): string => `quorate\talarm\t${key.slice(key.lastIndexOf('#') + 1)}`;
+
+/** Resolves with whether the handler is to run. Undefined if the message is no alarm. */
+export function confirmAlarm(client: CommandClient, from: string): Promise<boolean> | undefined {
+  const token = sender.exec(from)?.[1];
+  return token === undefined ? undefined : ring(client, Number(token));
+}
+
+async function ring(client: CommandClient, token: number): Promise<boolean> {
+  // Validators that do not know the command have recalled nothing.
+  const answer = await client.repeat({ kind: 'schedules.ring', token }).catch(ignoring('WRONG_VERSION'));
+  return answer === undefined || parseReply(v.boolean(), accepted(answer));
+}
