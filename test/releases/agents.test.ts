@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { senderOfAlarm } from '../../src/agents/schedules/ringing.ts';
 import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
@@ -141,3 +142,27 @@ it.each([
     expect((await Array.fromAsync(again.agents.saved())).map(({ id }) => id)).toEqual(['tally/x']);
   },
 );
+
+it.each(['validator', 'host'])('alarms ring and are deleted while their %s is still of 40d65591', async (old) => {
+  const first = await (old === 'validator' ? released : node)({
+    coordination: { validators: ['self'], durable: false },
+  });
+  const host = await (old === 'host' ? released : node)({ bootstrap: [addressOf(first)] });
+  const rung = Promise.withResolvers<boolean>();
+  const clocks = host.agents.define('clock', ({ alarms }) => ({
+    async set() {
+      await alarms.set('later', { delayMs: 3_600_000 });
+      await alarms.set('ring', { delayMs: 0 });
+    },
+    ring: () => rung.resolve(alarms.delete('later')),
+  }));
+  await clocks.get('ada').set();
+  expect(await rung.promise).toBe(true);
+});
+
+it('an alarm that a node of today calls rings, although the validators cannot confirm it yet', async () => {
+  const first = await released({ coordination: { validators: ['self'], durable: false } });
+  const host = await node({ bootstrap: [addressOf(first)] });
+  await host.registry.register('clock', () => 'rings');
+  expect(await host.call('clock', null, { from: senderOfAlarm('clock#ring#1') })).toBe('rings');
+});
