@@ -74,9 +74,12 @@ it.each(['call', 'cast'])('every %s by key reaches an agent that finishes after 
   expect(count).toBe(senders.length);
 });
 
-it('casts by key that follow a move are not lost when the agent finishes after the first', async () => {
-  await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
-  const [{ agents }] = mesh.nodes;
+const numbers = Array.from({ length: 10 }, (_, number) => number);
+
+/** Casts the numbers while the agent leaves its node, and returns them as it has handled them. */
+async function castsDuring(how: 'move' | 'drain', seed: number, finishes = false): Promise<number[]> {
+  await using mesh = await simulateMesh({ nodes: 3, seed });
+  const [{ agents, registry }] = mesh.nodes;
   const disposing = Promise.withResolvers<void>();
   const disposed = Promise.withResolvers<void>();
   const got: number[] = [];
@@ -84,7 +87,7 @@ it('casts by key that follow a move are not lost when the agent finishes after t
     ping: () => null,
     add(number: number) {
       got.push(number);
-      done();
+      if (finishes) done();
     },
     [Symbol.asyncDispose]() {
       disposing.resolve();
@@ -95,15 +98,24 @@ it('casts by key that follow a move are not lost when the agent finishes after t
   await mesh.advance(2_000);
   const agent = agents.get<ReturnType<typeof brief>>('brief', 'a');
   await agent.ping();
-  const moved = agents.move(agent.id).catch(() => undefined); // It may finish before this node has seen it move.
+  const host = mesh.nodes.find(({ id }) => id === registry.lookup(agent.id)?.node) as Mesh;
+  const moving = how === 'move' ? agents.move(agent.id) : host.drain();
+  const moved = finishes ? Promise.allSettled([moving]) : moving; // It may finish before this node has seen it move.
   await disposing.promise;
-  const numbers = Array.from({ length: 10 }, (_, number) => number);
   for (const number of numbers) await agent.add.cast(number);
   disposed.resolve();
   await moved;
   await mesh.advance(5_000);
-  // Messages that follow an agent to another node may overtake each other (docs/calls.md).
-  expect(got.sort()).toEqual(numbers);
+  return got;
+}
+
+it.each([1, 4, 5, 6, 7])('casts that wait during a move or a drain keep their order (seed %i)', async (seed) => {
+  expect([await castsDuring('move', seed), await castsDuring('drain', seed)]).toEqual([numbers, numbers]);
+});
+
+it.each([1, 5])('casts that follow a move are not lost when the agent finishes after each (seed %i)', async (seed) => {
+  // Its second host then forwards what it has accepted, and the first what was refused. Two senders have no order.
+  expect((await castsDuring('move', seed, true)).sort()).toEqual(numbers);
 });
 
 it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () => {
