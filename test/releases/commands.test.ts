@@ -76,7 +76,8 @@ function fieldsOf(value: unknown, path = ''): string[] {
 }
 
 /** These depend on the moment, or count kinds of events. */
-const isPassing = (field: string): boolean => /^\.(refused|lastRefused|traffic|feeds|calls\.mailboxes)\./.test(field);
+const isPassing = (field: string): boolean =>
+  /^\.(refused|lastRefused|traffic|feeds|calls\.mailboxes|health\.findings)\./.test(field);
 
 /** Starts a node of `program`, runs the lines against it, and returns one fact for each exit code and field. */
 async function factsOf(program: string, lines: readonly string[]): Promise<string[]> {
