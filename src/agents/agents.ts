@@ -43,7 +43,7 @@ export interface RunContext<State = Value, Input = Value> {
    * With `consistency: 'strong'` it resolves only when a quorum has the state, which can then no longer be lost.
    * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
    * and `NOT_REGISTERED` once the agent runs elsewhere, or a strong one has lost its grant.
-   * If a handler throws after one of the first three, the agent starts again from its last saved state.
+   * If a handler throws after a refused value or size, the agent starts again from its last saved state.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */

@@ -43,7 +43,7 @@ export interface InstanceOwner {
   retryMs(error: unknown, tries: number): number | undefined;
   onDone(): void;
   onFailed(error: unknown): void;
-  /** Its memory has a change that could not be saved. It must start again, which is no failure. */
+  /** Its memory has a change that could not be saved. It must start again, which does not count as a failure. */
   onStale(): void;
   /** Another instance may exist. Without an event it has lost its store, and otherwise its registration. */
   onLost(event?: LostEvent): void;

@@ -14,7 +14,7 @@ const sender = /^quorate\talarm\t(\d{1,16})$/;
 /** Returns the `from` of a call. The key of its task ends with its token. */
 export const senderOfAlarm = (key: string): string => `quorate\talarm\t${key.slice(key.lastIndexOf('#') + 1)}`;
 
-/** Resolves with whether the handler is to run. Undefined if the message is no alarm. */
+/** Resolves with whether the handler is to run. Undefined if the message is not an alarm. */
 export function confirmAlarm(client: CommandClient, from: string): Promise<boolean> | undefined {
   const token = sender.exec(from)?.[1];
   return token === undefined ? undefined : ring(client, Number(token));

@@ -87,7 +87,7 @@ export class Archive {
     return this.#restored;
   }
 
-  /** Gives a quorum a moment to show: a node that has just started learns of it later than its first commands pass. */
+  /** Waits briefly for a quorum. Just after a start, commands can succeed before the status shows one. */
   async whenReachable(): Promise<void> {
     const { clock } = this.#parts;
     await this.follow();

@@ -101,7 +101,7 @@ export class Writer<T> implements StreamWriter<T> {
     this.#failed.abort(error);
   }
 
-  /** For a writer whose handler has thrown. That may have passed it on first, which the next write shows. */
+  /** Call it when the handler has thrown. A later write shows that other code has taken the writer over. */
   abortUnlessUsed(clock: Clock): void {
     const error = new Error('The handler that opened the stream threw, and did not end it.');
     this.#unused = clock.after(unusedMs, () => this.abort(error));

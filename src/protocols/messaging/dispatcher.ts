@@ -174,7 +174,7 @@ export class Dispatcher implements RunHost {
     if (verdict !== undefined) return verdict.then((result) => this.#accept(invocation, result));
     if (callerAgent === undefined) return undefined;
     return this.confirm?.(callerAgent)?.then((isWanted) => {
-      // Such a sender is no agent, and repeats a call that fails.
+      // Such a sender is not an agent, and repeats a call that fails.
       invocation.callerAgent = undefined;
       invocation.expectsReply = false;
       if (!isWanted) invocation.reply(undefined);

@@ -89,7 +89,7 @@ export class Accounts {
 
   #settle(account: number, charged: number): void {
     const totals = this.#totals;
-    // As when a counter counts on. All below would leave the same state.
+    // Common for counters. The code below would change nothing.
     if (charged === 0 && totals.recent.at(-1)?.[0] === account) return;
     const index = totals.recent.findLastIndex((one) => one[0] === account);
     const {
