@@ -188,6 +188,7 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
+  const workflows = new MeshWorkflows(coordination.tools, (text) => of('coordination').options.logger.warn(text));
   const supervised =
     options.replicate === 'zone'
       ? noAgents()
@@ -198,6 +199,7 @@ export async function assemble<Custom>(
           infrastructure,
           alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent)),
           streams,
+          workflows,
           entries: stores.entries,
           registry: agents,
           settled,
@@ -232,7 +234,6 @@ export async function assemble<Custom>(
   platform.keep();
   // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
-  const workflows = new MeshWorkflows(coordination.tools, (text) => of('coordination').options.logger.warn(text));
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });

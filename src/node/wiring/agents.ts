@@ -4,6 +4,7 @@ import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
+import type { MeshWorkflows } from '../../agents/workflows/mesh-workflows.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -24,6 +25,7 @@ export interface AgentsParts
   readonly infrastructure: Infrastructure;
   readonly alarms: MeshAlarms;
   readonly streams: MeshStreams;
+  readonly workflows: MeshWorkflows;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
   readonly resumption: Resumption;
