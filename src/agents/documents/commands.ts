@@ -1,0 +1,41 @@
+/** The requests to the validators about documents, and their answers. */
+import * as v from 'valibot';
+import { bytes, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
+
+/** Its events are the start of the names that a deletion may concern. */
+export const deletionsTopic = 'documents/deleted';
+/** The most names in one `documents.look`. */
+export const maxLooked = 50;
+
+const written = { name, generation: whole(0, 2 ** 52), after: whole(), update: storedValue };
+
+export const documentCommands = v.variant('kind', [
+  v.strictObject({ kind: v.literal('documents.append'), ...written }),
+  v.strictObject({ kind: v.literal('documents.compact'), ...written }),
+  v.strictObject({ kind: v.literal('documents.delete'), name }),
+  v.strictObject({
+    kind: v.literal('documents.disown'),
+    name,
+    scope: v.picklist(['agent', 'prefix']),
+    after: v.optional(name),
+  }),
+]);
+export type DocumentCommand = v.InferOutput<typeof documentCommands>;
+export type CommandOf<Verb extends string> = Extract<DocumentCommand, { kind: `documents.${Verb}` }>;
+
+export const documentQueries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('documents.look'), names: v.pipe(v.array(name), v.maxLength(maxLooked)) }),
+  v.strictObject({ kind: v.literal('documents.read'), name, after: whole() }),
+]);
+export type DocumentQuery = v.InferOutput<typeof documentQueries>;
+
+export const standings = v.array(v.object({ generation: whole(), last: whole(), isDurable: v.boolean() }));
+export const updatesPage = v.object({
+  generation: whole(),
+  after: whole(),
+  through: whole(),
+  last: whole(),
+  updates: v.array(bytes()),
+});
+export const appended = v.optional(v.object({ previous: whole(), position: whole(), bytes: whole() }));
+export const disowned = v.object({ deleted: whole(), next: v.optional(name) });

@@ -1,0 +1,180 @@
+/**
+ * Durable documents in rows. To the validators, a document is a list of values that they do not read.
+ *
+ * Invariants:
+ * - An update builds only on those before it, because its writer names a position that is still in the list.
+ * - A deletion raises the name's generation, and nothing of a lower generation enters.
+ * - Positions and generations come from the time, so that none is used again after a backup was restored.
+ */
+import { valueBytes } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
+import type {
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReducer,
+} from '../../protocols/coordination/machine/row-reducer.ts';
+import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { deletionMs } from '../states/saves.ts';
+import { payerOf } from '../streams/store.ts';
+import {
+  type CommandOf,
+  type DocumentCommand,
+  type DocumentQuery,
+  deletionsTopic,
+  documentCommands,
+  documentQueries,
+} from './commands.ts';
+import {
+  deletedOwners,
+  disownedAt,
+  floors,
+  generationOf,
+  type Head,
+  heads,
+  idsAbove,
+  isAgent,
+  namesIn,
+  ownersOf,
+  tombstoneOf,
+  tombstones,
+  updates,
+} from './store.ts';
+
+/** About what a row takes beside its update. */
+const rowBytes = 64;
+/** A page ends with the update that reaches this size. */
+const updatesPageBytes = 64 << 10;
+/** The most documents that one command deletes, and the rows that go with each at once. */
+const maxDisowned = 25;
+/** The most rows that one deadline removes. */
+const maxSweptUpdates = 500;
+
+const nobody = { node: '' as NodeId, name: '' };
+
+export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQuery> {
+  readonly name = 'documents';
+  readonly commands = documentCommands;
+  readonly queries = documentQueries;
+
+  quotaClassOf({ kind }: DocumentCommand): QuotaClass {
+    if (kind === 'documents.append') return 'new';
+    return kind === 'documents.compact' ? 'open' : 'end';
+  }
+
+  apply(command: DocumentCommand, context: RowCommandContext): Answer {
+    if (command.kind === 'documents.append') return append(command, context);
+    if (command.kind === 'documents.compact') return compact(command, context);
+    context.emit(deletionsTopic, command.name);
+    return command.kind === 'documents.delete' ? done(erase(command.name, context)) : disown(command, context);
+  }
+
+  query(query: DocumentQuery, rows: RowReader): Answer {
+    if (query.kind === 'documents.read') return read(rows, query.name, query.after);
+    return done(query.names.map((name) => standingOf(rows, name)));
+  }
+
+  expire({ key }: RowDeadline, context: RowContext): void {
+    if (typeof key === 'number') sweep(key, context.rows.get(floors, [key]) ?? 0, maxSweptUpdates, context);
+    else context.rows.delete(deletedOwners, [key.slice(0, key.indexOf(' ')), key.slice(key.indexOf(' ') + 1)]);
+  }
+}
+
+function standingOf(rows: RowReader, name: string) {
+  const head = rows.get(heads, [name]);
+  const isDurable = head !== undefined || idsAbove(name).some((id) => isAgent(rows, id)) || disownedAt(rows, name) > 0;
+  return { generation: generationOf(rows, name, head), last: head?.last ?? 0, isDurable };
+}
+
+const isListed = (rows: RowReader, head: Head | undefined, position: number): boolean =>
+  head !== undefined && position >= head.first && rows.has(updates, [head.key, position]);
+
+function read(rows: RowReader, name: string, wanted: number): Answer {
+  const head = rows.get(heads, [name]);
+  const after = isListed(rows, head, wanted) ? wanted : 0;
+  const page = { generation: generationOf(rows, name, head), after, through: after, last: head?.last ?? 0 };
+  const found: Uint8Array[] = [];
+  let bytes = 0;
+  const rest = head && rows.range(updates, [head.key], { from: [head.key, Math.max(head.first, after + 1)] });
+  for (const [[, position], [update]] of rest ?? []) {
+    found.push(update);
+    page.through = position;
+    bytes += rowBytes + valueBytes(update);
+    if (bytes >= updatesPageBytes) break;
+  }
+  return done({ ...page, updates: found });
+}
+
+function append({ name, generation, after, update }: CommandOf<'append'>, context: RowCommandContext): Answer {
+  const { rows, time, client } = context;
+  const known = rows.get(heads, [name]);
+  // A higher generation is that of a deletion which a restored backup lacks.
+  if (generation < generationOf(rows, name, known)) return done();
+  if (after > 0 && !isListed(rows, known, after)) return done();
+  const head = known ?? { key: context.nextToken(), first: 0, last: 0, total: 0, bytes: 0 };
+  const more = rowBytes + valueBytes(update);
+  const [position, total, bytes] = [next(head.last, time), head.total + more, head.bytes + more];
+  rows.put(updates, [head.key, position], [update, total], payerOf(client, name));
+  rows.put(heads, [name], { ...head, generation, last: position, total, bytes }, payerOf(client, name));
+  return done({ previous: head.last, position, bytes });
+}
+
+const next = (last: number, time: number): number => Math.max(last + 1, time * 1_000);
+
+/** Replaces the updates up to a position with one that has the same effect. */
+function compact({ name, generation, after, update }: CommandOf<'compact'>, context: RowCommandContext): Answer {
+  const { rows, client } = context;
+  const head = rows.get(heads, [name]);
+  const total = head && rows.get(updates, [head.key, after])?.[1];
+  if (head?.generation !== generation || total === undefined || after <= head.first) return done();
+  const bytes = rowBytes + valueBytes(update) + head.total - total;
+  rows.put(updates, [head.key, after], [update, total], payerOf(client, name));
+  rows.put(heads, [name], { ...head, first: after, bytes }, payerOf(client, name));
+  sweep(head.key, after, maxSweptUpdates, context);
+  return done();
+}
+
+/** Returns whether the validators had the document. */
+function erase(name: string, context: RowContext): boolean {
+  const { rows, time } = context;
+  const head = rows.get(heads, [name]);
+  rows.put(tombstones, tombstoneOf(name), next(generationOf(rows, name, head), time), nobody);
+  if (head !== undefined) sweep(head.key, head.last + 1, maxDisowned, context);
+  return rows.delete(heads, [name]);
+}
+
+/** Deletes some documents of one agent, or of all whose ids have a prefix. */
+function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext): Answer {
+  const { rows, time } = context;
+  const found = [...namesIn(rows, scope === 'agent' ? `${name}/` : name, after).take(maxDisowned)];
+  const doomed = found.filter((one) => scope === 'prefix' || ownersOf(rows, one).some((id) => id === name));
+  if (scope === 'agent' && rows.has(heads, [name])) doomed.push(name);
+  for (const one of doomed) erase(one, context);
+  const endOf = (at: number): RowDeadline => ({
+    at: Math.floor(at / 1_000) + deletionMs,
+    key: `${scope} ${name}`,
+    kind: 'spare',
+  });
+  const former = rows.get(deletedOwners, [scope, name]);
+  const generation = next(former ?? 0, time);
+  if (former !== undefined) context.unschedule(endOf(former));
+  rows.put(deletedOwners, [scope, name], generation, nobody);
+  context.schedule(endOf(generation), nobody);
+  return done({ deleted: doomed.length, next: found[maxDisowned - 1] });
+}
+
+/** Removes up to `count` updates below `floor`. The others follow at a deadline. */
+function sweep(key: number, floor: number, count: number, { rows, schedule, time }: RowContext): void {
+  let left = count;
+  for (const [found] of rows.range(updates, [key]).take(count)) {
+    if (found[1] >= floor) break;
+    left -= Number(rows.delete(updates, found));
+  }
+  if (left > 0) rows.delete(floors, [key]);
+  else {
+    rows.put(floors, [key], floor, nobody);
+    schedule({ at: time, key, kind: 'retention' }, nobody);
+  }
+}
