@@ -32,6 +32,7 @@ import { type Environment, Node } from './node.ts';
 import type { MeshOptions, ResolvedOptions } from './options.ts';
 import type { MeshEvents } from './parts.ts';
 import { resolveOptions } from './resolve-options.ts';
+import { reused } from './reuse.ts';
 import { openTelemetry } from './telemetry/open-telemetry.ts';
 
 export type { MeshEvents } from './parts.ts';
@@ -192,7 +193,9 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
 ): Promise<Mesh<Custom, Services>> {
   const problem = runtimeProblem();
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
-  return startNode(resolveOptions(options)) as Promise<Mesh<Custom, Services>>;
+  const resolved = resolveOptions(options);
+  const start = () => startNode(resolved) as Promise<Mesh<Custom, Services>>;
+  return resolved.reuse ? reused(resolved as ResolvedOptions<unknown>, start) : start();
 }
 
 /** Starts a node with options returned by `resolveOptions`. */

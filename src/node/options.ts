@@ -163,6 +163,11 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * the mesh has started. Use `stop` then.
    */
   readonly signal?: AbortSignal;
+  /**
+   * Returns the running node that this process has started with `reuse` and the same `mesh`, `name` and `dataDir`, if
+   * there is one. Use it in a module that a dev server reloads. The node keeps its first options. Default false.
+   */
+  readonly reuse?: boolean;
 }
 
 /**
@@ -284,6 +289,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly logLevel: LogLevels;
   readonly telemetry: OpenTelemetryApi | false | undefined;
   readonly signal: AbortSignal | undefined;
+  readonly reuse: boolean;
 }
 
 export interface ResolvedCoordination {

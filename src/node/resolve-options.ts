@@ -190,6 +190,7 @@ const schema = v.object({
     ),
   ),
   signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
+  reuse: v.optional(v.boolean('must be true or false'), false),
 });
 
 /** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */

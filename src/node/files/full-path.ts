@@ -1,0 +1,1 @@
+export { resolve as fullPath } from 'node:path';
