@@ -15,11 +15,15 @@ export interface ApprovalParts {
   readonly turns: Turns;
   readonly policy: Policy | undefined;
   readonly timeoutMs: number | undefined;
+  /** Whether the loop ends at a question, as the SDK's does, and does not wait for the answer. */
+  readonly endsToAsk: boolean;
+  /** Whether the SDK checks that approvals in the messages answer its own requests. Otherwise a page can make them up. */
+  readonly isSigned: boolean;
   /** The `execute` of each tool that runs in steps. */
   readonly inSteps: WeakSet<object>;
 }
 
-export function approvals({ steps, turns, policy, timeoutMs, inSteps }: ApprovalParts): Decide {
+export function approvals({ steps, turns, policy, timeoutMs, endsToAsk, isSigned, inSteps }: ApprovalParts): Decide {
   return async (asked) => {
     const { toolCall, tools, messages } = asked;
     const execute = toolCall.providerExecuted === true ? undefined : tools?.[toolCall.toolName]?.execute;
@@ -30,10 +34,33 @@ export function approvals({ steps, turns, policy, timeoutMs, inSteps }: Approval
     let status = (typeof given === 'object' ? given : { type: given ?? 'not-applicable' }) as Status;
     // A tool that the client or the provider runs ends the loop, and is approved there.
     if (execute === undefined) return status;
-    if (status.type === 'user-approval') status = await askPerson(steps, asked, status.reason, timeoutMs);
-    if (inSteps.has(execute)) turns.expect(messages, toolCall.toolCallId, status.type !== 'denied');
+    if (status.type === 'user-approval') {
+      if ((endsToAsk || isSigned) && isApproved(asked)) status = { type: 'approved' };
+      else if (!endsToAsk) status = await askPerson(steps, asked, status.reason, timeoutMs);
+    }
+    const willRun = status.type !== 'denied' && status.type !== 'user-approval';
+    if (inSteps.has(execute)) turns.expect(messages, toolCall.toolCallId, willRun);
     return status;
   };
+}
+
+/** Whether the messages end with the approval of this call. One that has a result was for an earlier call with its id. */
+function isApproved({ messages, toolCall: { toolCallId } }: Asked): boolean {
+  const last = messages.at(-1);
+  if (last?.role !== 'tool') return false;
+  if (last.content.some((part) => part.type === 'tool-result' && part.toolCallId === toolCallId)) return false;
+  const approved = last.content.flatMap((part) =>
+    part.type === 'tool-approval-response' && part.approved ? [part.approvalId] : [],
+  );
+  return messages.some(
+    ({ role, content }) =>
+      role === 'assistant' &&
+      typeof content !== 'string' &&
+      content.some(
+        (part) =>
+          part.type === 'tool-approval-request' && part.toolCallId === toolCallId && approved.includes(part.approvalId),
+      ),
+  );
 }
 
 const own = <T>(record: Readonly<Record<string, T>> | undefined, key: string): T | undefined =>

@@ -1,7 +1,8 @@
 /** The answers of `useChat` in durable streams: one for each answer, named `chats/<chat>/<random id>`. */
 import { randomUUID } from 'node:crypto';
-import { createUIMessageStreamResponse, type UIMessageChunk } from 'ai';
+import type { UIMessageChunk } from 'ai';
 import * as v from 'valibot';
+import { warnUnless } from '../../base/catching.ts';
 import { checkCall, checked, custom, text, wholeFrom } from '../../base/checks/arguments.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import {
@@ -13,23 +14,20 @@ import {
   type Stream,
   type StreamEntry,
   type StreamStatus,
+  type WorkflowRun,
 } from '../../index.ts';
 import type { ChatStreams, ChatStreamsOptions } from './chats.ts';
 import { ReplayedAnswer } from './replayed-answer.ts';
+import { incomplete, responseOf, rewritten } from './responses.ts';
 
 const prefix = 'chats/';
-/** Proxies close a connection that is silent for longer, as during a slow tool or a takeover. */
-const keepAliveMs = 15_000;
-/** The cause stays on the server, in the stream's `info()`: it may hold what users must not see. */
-const incomplete: UIMessageChunk = { type: 'error', errorText: 'The answer is incomplete. Please ask again.' };
-const rewritten: UIMessageChunk = { type: 'error', errorText: 'The answer was begun again. Please reload the page.' };
-
 const dayMs = 86_400_000;
 const optionArguments = v.object({
   keepMs: v.optional(wholeFrom(1_000, 365 * dayMs), 600_000),
   graceMs: v.optional(wholeFrom(1, dayMs), 60_000),
 });
 const resumeArguments = v.object({ ended: v.optional(v.boolean('must be true or false')) });
+const toolQuestion = v.object({ tool: v.string() });
 const chatArgument = v.object({ chat: text(128) });
 const streamArgument = v.object({
   stream: custom((given) => (given instanceof ReadableStream ? undefined : 'must be what toUIMessageStream returns')),
@@ -68,7 +66,7 @@ export function chatStreams(mesh: Mesh, options?: ChatStreamsOptions): ChatStrea
         ignorePromise(stream.cancel(error));
         throw error;
       });
-      return responseOf(answer);
+      return responseOf((signal) => chunksOf(answer.read({ signal })));
     },
     async start(chat, workflow, input) {
       const answer = named(folderOf(chat) + randomUUID());
@@ -81,30 +79,60 @@ export function chatStreams(mesh: Mesh, options?: ChatStreamsOptions): ChatStrea
         if (!isQuorateError(error, 'UNKNOWN_OUTCOME')) ignorePromise(answer.delete());
         throw error;
       }
-      return responseOf(answer);
+      return responseOf((signal) => chunksOf(answer.read({ signal })));
     },
     async write(flow, stream) {
       checked(streamArgument, { stream });
-      if (!flow.id.startsWith(prefix)) {
-        throw new QuorateError('INVALID_ARGUMENT', `Run '${flow.id}' belongs to no chat. Start it with chats.start.`);
-      }
-      await writeInRun(named(flow.id), flow, stream, graceMs);
+      const answer = named(await answerOf(mesh, flow.id));
+      await writeInRun(answer, flow, stream.pipeThrough(questions(mesh.workflows.get(flow.id), flow.signal)), graceMs);
     },
     async resume(chat, given) {
       const { ended = false } = checkCall('resume', resumeArguments, given);
-      let latest: StreamStatus | undefined;
-      for await (const one of mesh.streams.list({ prefix: folderOf(chat) })) {
-        if (latest === undefined || isLater(one, latest)) latest = one;
-      }
+      const kept = (await Array.fromAsync(mesh.streams.list({ prefix: folderOf(chat) }))).sort(byAge);
+      const latest = kept.at(-1);
       if (latest === undefined || (latest.state === 'ended' && !ended)) return new Response(null, { status: 204 });
-      return responseOf(named(latest.name), latest.lastOffset);
+      return responseOf((left) =>
+        wholeMessage(kept, ({ name, lastOffset }) => chunksOf(entriesOf(named(name), lastOffset, left))),
+      );
     },
   };
 }
 
 const isOver = ({ state }: StreamStatus): boolean => state === 'ended' || state === 'failed';
-const isLater = (one: StreamStatus, other: StreamStatus): boolean =>
-  one.createdAt === other.createdAt ? isOver(other) : one.createdAt > other.createdAt;
+const byAge = (one: StreamStatus, other: StreamStatus): number =>
+  one.createdAt - other.createdAt || Number(isOver(other)) - Number(isOver(one));
+
+/** Returns the name of a run's stream. A rerun writes a new answer in the chat of the run that it repeats. */
+async function answerOf(mesh: Mesh, id: string): Promise<string> {
+  if (id.startsWith(prefix)) return id;
+  const { rerunOf } = await mesh.workflows.get(id).status();
+  if (rerunOf !== undefined) return (await answerOf(mesh, rerunOf)).replace(/[^/]*$/, encodeURIComponent(id));
+  throw new QuorateError('INVALID_ARGUMENT', `Run '${id}' belongs to no chat. Start it with chats.start.`);
+}
+
+/** Adds a part for each approval that the run waits for. An answer without tool calls costs no watch. */
+function questions(run: WorkflowRun, over: AbortSignal): TransformStream<UIMessageChunk, UIMessageChunk> {
+  const ended = new AbortController();
+  let isWatching = false;
+  async function watch(page: TransformStreamDefaultController<UIMessageChunk>): Promise<void> {
+    for await (const { waitsFor } of run.watch({ signal: AbortSignal.any([over, ended.signal]) })) {
+      for (const { id, kind, question } of waitsFor) {
+        // The other questions of a run may not be meant for its user.
+        const isOfTool = kind === 'approval' && v.is(toolQuestion, question);
+        if (isOfTool) page.enqueue({ type: 'data-approval', id, data: { run: run.id, question } });
+      }
+    }
+  }
+  return new TransformStream({
+    transform(chunk, page) {
+      page.enqueue(chunk);
+      if (isWatching || chunk?.type !== 'tool-input-available') return;
+      isWatching = true;
+      watch(page).catch(warnUnless(`The approvals of run '${run.id}'`, () => over.aborted));
+    },
+    flush: () => ended.abort(),
+  });
+}
 
 async function writeInRun(
   answer: Stream<string>,
@@ -143,32 +171,41 @@ async function* textsOf(stream: ReadableStream<UIMessageChunk>, signal?: AbortSi
   if (problem !== undefined) throw new NonRetryableError(`The answer is incomplete: ${problem}`);
 }
 
-function responseOf(answer: Stream<string>, seenAt?: string): Response {
-  const left = new AbortController();
-  const chunks = chunksOf(entriesOf(answer, seenAt, left.signal));
-  const stream = new ReadableStream<UIMessageChunk>({
-    async pull(controller) {
-      const { done, value } = await chunks.next();
-      if (left.signal.aborted) return;
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    async cancel() {
-      left.abort();
-      await chunks.return();
-    },
-  });
-  return createUIMessageStreamResponse({ stream, keepAliveMs });
+/**
+ * Yields the last of `answers`. A page that resumes empties its message, so an answer that goes on after an approval is
+ * preceded by the one that asked.
+ */
+async function* wholeMessage(
+  answers: readonly StreamStatus[],
+  read: (answer: StreamStatus) => AsyncIterable<UIMessageChunk>,
+): AsyncGenerator<UIMessageChunk, void> {
+  const earlier = answers.slice(0, -1);
+  const approvals = new Map<string, string>();
+  let mayContinue = earlier.at(-1)?.state === 'ended';
+  for await (const chunk of read(answers.at(-1) as StreamStatus)) {
+    if ('toolCallId' in chunk) {
+      for await (const one of mayContinue && chunk.type.startsWith('tool-output') ? wholeMessage(earlier, read) : []) {
+        if (one.type === 'tool-approval-request') approvals.set(one.toolCallId, one.approvalId);
+        if (one.type !== 'start' && one.type !== 'finish') yield one;
+      }
+      mayContinue = false;
+      const approvalId = approvals.get(chunk.toolCallId);
+      const approved = chunk.type !== 'tool-output-denied';
+      if (approvalId !== undefined) yield { type: 'tool-approval-response', approvalId, approved };
+    }
+    if (chunk.type === 'start-step') approvals.clear();
+    yield chunk;
+  }
 }
 
-/** Reads an answer from its start. If it was seen at an offset and is gone, this throws, where `read` would wait for it. */
+/** Reads an answer from its start. If it is gone since it was seen, this throws, where `read` would wait for it. */
 async function* entriesOf(
   answer: Stream<string>,
-  seenAt: string | undefined,
+  seenAt: string,
   signal: AbortSignal,
 ): AsyncGenerator<StreamEntry<string>, void> {
   let after = seenAt;
-  for await (const entry of seenAt === undefined ? [] : answer.read({ live: false, signal })) {
+  for await (const entry of answer.read({ live: false, signal })) {
     after = entry.offset;
     yield entry;
   }

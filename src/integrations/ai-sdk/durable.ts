@@ -61,6 +61,7 @@ interface Settings {
   readonly repairToolCall?: ToolCallRepairFunction<ToolSet>;
   readonly experimental_repairToolCall?: ToolCallRepairFunction<ToolSet>;
   readonly experimental_download?: Download;
+  readonly experimental_toolApprovalSecret?: unknown;
 }
 
 /**
@@ -93,6 +94,16 @@ export function durable<Given extends { readonly model: LanguageModel } | { read
   return (isAgent ? agentLike(given, made) : made) as Given;
 }
 
+/** Like `durable`, for messages that the server keeps: the loop ends at a question, and a later one has the answer. */
+export function durableTurn<Given extends { readonly model: LanguageModel }>(
+  flow: Flow,
+  given: Given,
+  options: DurableOptions,
+): Given {
+  check(options);
+  return inSteps(new Steps(flow), given, options, true) as Given;
+}
+
 /** Keeps the methods and fields of a subclass, whose constructor may take anything. */
 function agentLike(given: object, settings: Settings): object {
   const agent = new ToolLoopAgent(settings as never);
@@ -103,7 +114,7 @@ function agentLike(given: object, settings: Settings): object {
 /** Looks up a model that is given by its id, as the SDK does. */
 const resolved = (model: LanguageModel): Model => customProvider({ languageModels: { model } }).languageModel('model');
 
-function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Settings {
+function inSteps(steps: Steps, settings: Settings, options: DurableOptions, endsToAsk = false): Settings {
   const { maxRetries, streamRetries, prepareStep, toolApproval: policy } = settings;
   const middleware = modelSteps(steps, { maxRetries }, streamRetries !== undefined);
   const wrapped = (model: Model): Model => boundCopy(model, wrapLanguageModel({ model, middleware }));
@@ -119,13 +130,22 @@ function inSteps(steps: Steps, settings: Settings, options: DurableOptions): Set
   const given = (settings.tools ?? {}) as Record<string, Tool>;
   const tools = Object.fromEntries(Object.entries(given).map(([name, tool]) => [name, asSteps(name, tool)]));
   const repair = settings.repairToolCall ?? settings.experimental_repairToolCall;
+  const isSigned = Boolean(settings.experimental_toolApprovalSecret);
   let pinned: Promise<void> | undefined;
   return {
     ...settings,
     model: wrapped(model),
     maxRetries: 0,
     ...(settings.tools && { tools }),
-    toolApproval: approvals({ steps, turns, policy, timeoutMs: options.approvalTimeoutMs, inSteps: executes }),
+    toolApproval: approvals({
+      steps,
+      turns,
+      policy,
+      timeoutMs: options.approvalTimeoutMs,
+      endsToAsk,
+      isSigned,
+      inSteps: executes,
+    }),
     async prepareStep(step) {
       steps.wasAborted &&= step.stepNumber > 0;
       if (steps.wasAborted)

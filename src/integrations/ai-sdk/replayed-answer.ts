@@ -91,7 +91,10 @@ export class ReplayedAnswer {
   #takeBeforeSteps(replayed: Step[], chunk: UIMessageChunk): UIMessageChunk[] {
     const [{ text, chunks }] = this.#shown as [Step];
     note(replayed, chunk);
-    if (text === '' && replayed.length === 1 && (replayed[0] as Step).chunks <= chunks) return [];
+    if (text === '' && replayed.length === 1 && (replayed[0] as Step).chunks <= chunks) {
+      // Approved tools may have other preliminary outputs this time, so the count does not tell what the page has.
+      return chunk.type.startsWith('tool-output') ? this.#show(chunk) : [];
+    }
     this.#replayed = undefined;
     return [...(text === '' ? [] : this.#show({ type: 'reset-step' })), ...this.#show(chunk)];
   }

@@ -1,13 +1,12 @@
 import {
-  AbstractChat,
+  convertToModelMessages,
   createUIMessageStream,
-  DefaultChatTransport,
+  generateText,
   isStepCount,
   jsonSchema,
   streamText,
   tool,
   toUIMessageStream,
-  type UIMessage,
   type UIMessageChunk,
 } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
@@ -15,37 +14,8 @@ import { describe, expect, it } from 'vitest';
 import { chatStreams, durable } from '../../../src/ai-sdk.ts';
 import type { Flow, Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
+import { Page, type Sim, until } from './page.ts';
 import { calls, partsOf, says, scripted } from './scripted.ts';
-
-type Sim = Awaited<ReturnType<typeof simulateMesh>>;
-
-/** The class under `useChat`, with plain state in the place of React's. */
-class Page extends AbstractChat<UIMessage> {
-  constructor(route: (method: string) => Promise<Response>, messages: UIMessage[] = []) {
-    const fetch = async (_url: unknown, { method = 'GET', signal }: RequestInit = {}) => {
-      const response = await route(method);
-      return new Response(response.body?.pipeThrough(new TransformStream(), signal ? { signal } : {}), response);
-    };
-    super({
-      id: 'chat/1',
-      transport: new DefaultChatTransport({ fetch }),
-      state: {
-        status: 'ready',
-        error: undefined,
-        messages,
-        pushMessage: (message) => void messages.push(structuredClone(message)),
-        popMessage: () => void messages.pop(),
-        replaceMessage: (at, message) => void messages.splice(at, 1, structuredClone(message)),
-        snapshot: (thing) => structuredClone(thing),
-      },
-    });
-  }
-
-  get text(): string {
-    const parts = this.messages.filter(({ role }) => role === 'assistant').flatMap(({ parts }) => parts);
-    return parts.map((part) => (part.type === 'text' ? part.text : '')).join('');
-  }
-}
 
 const usage = {
   inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
@@ -86,12 +56,6 @@ function stepped(sim: Sim, steps: string[], hasSteps = true) {
   return ReadableStream.from(chunks()) as ReadableStream<UIMessageChunk>;
 }
 
-const until = async (sim: Sim, holds: () => boolean) => {
-  for (let round = 0; !holds(); round++) {
-    expect(round).toBeLessThan(1_000);
-    await sim.advance(100);
-  }
-};
 const reloaded = (mesh: Mesh, options?: { ended: boolean }) =>
   new Page(() => chatStreams(mesh).resume('chat/1', options));
 
@@ -321,5 +285,87 @@ describe('chatStreams', () => {
     await expect(chats.respond('1', new Response() as never)).rejects.toThrow(/toUIMessageStream/);
     const workflow = sim.nodes[0].workflows.define('plain', (flow) => chats.write(flow, new ReadableStream()));
     await expect((await workflow.start()).result()).rejects.toThrow(/chats\.start/);
+  });
+});
+
+describe('chatStreams with approvals and reruns', () => {
+  const booking = () => ({
+    model: scripted((turn) => (turn === 0 ? [...says('Found. '), ...calls(['book', {}])] : says('Booked.'))),
+    tools: { book: tool({ inputSchema: jsonSchema({}), execute: () => 'done' }) },
+    toolApproval: { book: 'user-approval' as const },
+    stopWhen: isStepCount(5),
+  });
+
+  it('shows the page what its run waits for', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const [mesh] = sim.nodes;
+    const chats = chatStreams(mesh);
+    const answer = mesh.workflows.define('answer', (flow) =>
+      chats.write(
+        flow,
+        toUIMessageStream({ stream: streamText(durable(flow, { ...booking(), prompt: 'Go' })).stream }),
+      ),
+    );
+    const page = new Page(() => chats.start('chat/1', answer, null));
+    const sent = page.sendMessage({ text: 'Go' });
+    await until(sim, () => page.lastMessage?.parts.at(-1)?.type === 'data-approval');
+    const { id, data } = page.lastMessage!.parts.at(-1) as { id: string; data: { run: string } };
+    await mesh.workflows.get(data.run).approve(id, true);
+    await sent;
+    expect(page.text).toBe('Found. Booked.');
+  });
+
+  it.each([true, false])('resumes the whole message after the decision %s', async (approved) => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const page: Page = new Page(async () => {
+      const { stream } = streamText({ ...booking(), messages: await convertToModelMessages(page.messages) });
+      return chatStreams(sim.nodes[0]).respond('chat/1', toUIMessageStream({ stream, generateMessageId: () => 'a' }));
+    });
+    await page.sendMessage({ text: 'Go' });
+    await sim.advance(1_000);
+    await page.decide(approved);
+    const late = reloaded(sim.nodes[0], { ended: true });
+    await late.resumeStream();
+    expect([late.text, late.lastMessage]).toEqual(['Found. Booked.', page.lastMessage]);
+  });
+
+  it.each([
+    ['signed', 'done'],
+    ['unsigned', 'running'],
+  ])('with a page’s %s approval, a durable loop is %s', async (how, state) => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const settings = { ...booking(), ...(how === 'signed' && { experimental_toolApprovalSecret: 'x'.repeat(32) }) };
+    const asked = await generateText({ ...settings, prompt: 'Go' });
+    const { approvalId } = asked.content.find((part) => part.type === 'tool-approval-request')!;
+    const reply = {
+      role: 'tool' as const,
+      content: [{ type: 'tool-approval-response' as const, approvalId, approved: true }],
+    };
+    const messages = [...asked.response.messages, reply];
+    const trip = sim.nodes[0].workflows.define(
+      'trip',
+      async (flow) => (await generateText(durable(flow, { ...settings, messages }))).text,
+    );
+    const run = await trip.start();
+    for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
+    expect((await run.status()).state).toBe(state);
+  });
+
+  it('writes the answer of a rerun into the same chat', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const [mesh] = sim.nodes;
+    const ids: string[] = [];
+    const answer = mesh.workflows.define('answer', (flow) => {
+      const failing = ReadableStream.from<UIMessageChunk>([{ type: 'error', errorText: 'No.' }]);
+      return chatStreams(mesh).write(flow, ids.push(flow.id) < 3 ? failing : stepped(sim, ['ok']));
+    });
+    await (await chatStreams(mesh).start('chat/1', answer, null)).text();
+    for (const at of [0, 1]) {
+      await sim.advance(1_000);
+      await Promise.allSettled([(await mesh.workflows.get(ids[at]!).rerun()).result()]);
+    }
+    const page = reloaded(mesh, { ended: true });
+    await page.resumeStream();
+    expect([page.text, page.status]).toEqual(['ok', 'ready']);
   });
 });
