@@ -4,20 +4,26 @@
 export type {} from './admin.ts';
 export type {
   AgentContext,
+  AgentDetails,
+  AgentError,
   AgentFactory,
   AgentKind,
   AgentKindOptions,
   Agents,
   AnyApi,
   FailedAgent,
+  InspectOptions,
   KeyedAgent,
   KeyRange,
+  KindCount,
   RunContext,
   SavedAgent,
   StartedAgent,
   StartOptions,
 } from './agents/agents.ts';
 export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
+export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
+export type { AgentList, AgentLists } from './agents/lists/lists.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
 export type {

@@ -10,6 +10,8 @@ import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { AgentAlarms } from './alarms/alarms.ts';
+import type { DurableRef } from './durable/durable.ts';
+import type { AgentLists } from './lists/lists.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
 import type { AgentStreams } from './streams/streams.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
@@ -25,6 +27,8 @@ export interface AgentContext<State = Value, Input = Value> extends RunContext<S
   readonly alarms: AgentAlarms;
   /** The agent's durable streams. It stays awake while it has one open. */
   readonly streams: AgentStreams;
+  /** For what keeps growing, such as the messages of a chat. Needs `idleMs`. */
+  readonly lists: AgentLists;
 }
 
 /** The part of the context that describes one run of the agent. */
@@ -44,6 +48,7 @@ export interface RunContext<State = Value, Input = Value> {
    * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
    * and `NOT_REGISTERED` once the agent runs elsewhere, or a strong one has lost its grant.
    * If a handler throws after a refused value or size, the agent starts again from its last saved state.
+   * An agent with durable methods needs no `save`. In those it replaces the state, and elsewhere it throws `NOT_PERMITTED`.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
@@ -80,6 +85,12 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
    * Default: agents do not sleep.
    */
   readonly idleMs?: number;
+  /** The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined. */
+  readonly initialState?: State;
+  /** Raise it when the shape of the state changes. A host with a lower one does not run an agent that has saved since. Default 1. */
+  readonly stateVersion?: number;
+  /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Default: no change. */
+  readonly migrate?: (state: never, from: number) => NoInfer<State>;
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */
@@ -155,7 +166,7 @@ export type AnyApi = Readonly<Record<string, (message: unknown) => Value>>;
  * A reference to an agent, with its id. Calls wait while the agent moves to another node.
  * To call a method named `id`, use `mesh.ref`.
  */
-export type StartedAgent<Api = AnyApi> = Omit<AgentRef<Api>, 'id'> & { readonly id: AgentId };
+export type StartedAgent<Api = AnyApi> = Omit<AgentRef<Api>, 'id'> & DurableRef<Api> & { readonly id: AgentId };
 
 /** A kind that this process hosts, until it is disposed of. */
 export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
@@ -205,6 +216,37 @@ export interface KeyedAgent {
   readonly savedAt: number | undefined;
 }
 
+export interface AgentError {
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  /** The method that threw. Empty if the agent failed as a whole, as when its factory throws. */
+  readonly where: string;
+  readonly message: string;
+}
+
+export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' | 'savedAt'> {
+  readonly kind: string;
+  /** As it is stored, without `migrate`. */
+  readonly state: Value;
+  /** Undefined if the state was left out. */
+  readonly stateVersion: number | undefined;
+  /** The length of each list. */
+  readonly lists: Readonly<Record<string, number>>;
+  /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */
+  readonly lastError: AgentError | undefined;
+}
+
+export interface InspectOptions extends Pick<StartOptions, 'signal' | 'timeoutMs'> {
+  /** `false` leaves out a state above 32 KiB. Default `true`. */
+  readonly largeValues?: boolean;
+}
+
+export interface KindCount {
+  readonly kind: string;
+  readonly agents: number;
+  readonly awake: number;
+}
+
 export interface KeyRange {
   /** Only the keys that begin with this. Default: all. */
   readonly prefix?: string;
@@ -237,6 +279,11 @@ export interface Agents {
    * @example
    * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });
    */
+  define<Api extends AgentHandler, State extends object, Input = Value>(
+    kind: string,
+    factory: (context: Omit<AgentContext<State, Input>, 'state'> & { readonly state: State }) => Api | Promise<Api>,
+    options: AgentKindOptions<State> & { readonly initialState: State },
+  ): AgentKind<Api>;
   define<Api extends AgentHandler, State = Value, Input = Value>(
     kind: string,
     factory: AgentFactory<Api, State, Input>,
@@ -272,6 +319,10 @@ export interface Agents {
    * for await (const { key, state } of mesh.agents.all('chat', { prefix: 'acme:' })) console.log(key, state);
    */
   all(kind: string, options?: KeyRange & { readonly after?: string }): AsyncIterable<KeyedAgent>;
+  /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
+  inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
+  /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
+  kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<readonly KindCount[]>;
   /** Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. */
   deleteAll(kind: string, options?: KeyRange): Promise<number>;
   /**

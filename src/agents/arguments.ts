@@ -32,6 +32,11 @@ export const savedArguments = v.object({
 });
 export const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
 export const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
+export const inspectArguments = v.object({
+  id: textUpTo(256),
+  largeValues: v.optional(v.boolean('must be true or false'), true),
+  ...orderingOptions,
+});
 export const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
 export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)) });
 /** Encoded bytes. Input and state together fit into one entry. */

@@ -5,7 +5,7 @@ import type { OrderingOptions } from '../protocols/coordination/client/ordering.
 import type { AgentContext, RunContext } from './agents.ts';
 
 /** What every instance has, before the features add to it. */
-export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake'>;
+export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake' | 'lists'>;
 
 /** Something that belongs to an agent, and is deleted with it. */
 export interface OwnedResources {

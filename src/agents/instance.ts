@@ -11,6 +11,7 @@ import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted, within } from '../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import type { CommandClient } from '../protocols/coordination/client/client.ts';
 import { ifHandlerThrows } from '../protocols/messaging/current-call.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
@@ -18,13 +19,18 @@ import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration } from '../protocols/registry/registry.ts';
 import type { Agents } from './agents.ts';
 import type { PlainContext } from './context.ts';
+import type { AgentRunner } from './durable/agent-runner.ts';
+import type { DurableHost } from './durable/durable-host.ts';
 import type { HostedKind } from './kind-options.ts';
+import { Memory } from './memory.ts';
 import type { StateStore } from './states/state-store.ts';
 
 export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher'>;
+  readonly client: CommandClient;
+  readonly durable: DurableHost;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
@@ -58,6 +64,8 @@ export interface StopOptions {
   readonly isHandOver?: boolean;
   /** Asked after draining: whether it leaves work that a successor must take up unasked. Default: no. */
   readonly isUnfinished?: () => boolean;
+  /** Asked after draining: whether a durable call that only waits may do so without an instance. Default: no. */
+  readonly mayPark?: () => boolean;
 }
 
 /** How soon an instance that is handed over notices that no caller waits any more. Milliseconds. */
@@ -80,6 +88,7 @@ export class AgentInstance {
   readonly #left = Promise.withResolvers<void>();
   #store: StateStore | undefined;
   #handler: AgentHandler | undefined;
+  #runner: AgentRunner | undefined;
   #registration: Registration | undefined;
   #starting: Promise<void> | undefined;
   /** When the factory was called, and when the agent was registered (`clock.now`). */
@@ -193,10 +202,12 @@ export class AgentInstance {
       this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${config.startTimeoutMs} ms).`)),
     );
     const make = async (): Promise<AgentHandler> => {
-      const handler = await factory(this.#context(input, state));
+      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.client);
+      const handler = await factory(this.#context(input, memory.open(state), memory));
       // Nobody waits for this one any more.
       if (signal.aborted) await this.#dispose(handler);
       else this.#handler = handler;
+      if (!this.#isStopping) this.#runner = this.#parts.durable.attach(config, handler, memory);
       return handler;
     };
     try {
@@ -209,7 +220,7 @@ export class AgentInstance {
     }
   }
 
-  #context(input: Value, state: Value): PlainContext {
+  #context(input: Value, state: Value, memory: Memory): PlainContext {
     const { id } = this;
     const { startChild, onError } = this.#parts;
     const store = this.#store as StateStore;
@@ -218,9 +229,10 @@ export class AgentInstance {
       kind: this.kind.config.name,
       input,
       state,
+      lists: memory.lists,
       token: store.token,
       signal: this.#abort.signal,
-      save: neverUnhandled((value) => this.#save(store, value)),
+      save: neverUnhandled((value) => this.#save(memory, value)),
       done: () => this.#owner.onDone(),
       fail: (error) => this.#owner.onFailed(error ?? new Error('It gave no reason.')),
       keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${id}`)),
@@ -229,9 +241,9 @@ export class AgentInstance {
   }
 
   /** An agent changes its state before it saves it. Unless the handler deals with a refusal, that change must go. */
-  async #save(store: StateStore, state: Value): Promise<void> {
+  async #save(memory: Memory, state: Value): Promise<void> {
     try {
-      await store.save(state);
+      await memory.save(state);
       this.#isLastSaveRefused = false;
     } catch (error) {
       if (isOneOf(error, 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED')) {
@@ -257,13 +269,17 @@ export class AgentInstance {
     return this.stopped;
   }
 
-  async #stop({ reason, drain, isUnfinished }: StopOptions): Promise<void> {
+  async #stop({ reason, drain, isUnfinished, mayPark }: StopOptions): Promise<void> {
     const { clock, messaging } = this.#parts;
     const { stopTimeoutMs, answerMs } = this.kind.config;
     const answerBy = clock.now() + answerMs;
     if (drain === 'mailbox' && this.isRegistered && messaging.progressOf(this.id).isBusy) await this.#finishMailbox();
     const calls = this.#holdMessages();
     while (calls !== undefined && clock.now() < answerBy && this.#owesAnswer) await within(clock, lookMs, calls);
+    if (this.#runner !== undefined) {
+      const stepsMs = Math.max(stopTimeoutMs, this.#isHandOver ? answerBy - clock.now() : 0);
+      await this.#runner.stop(drain === 'none' ? 0 : stepsMs, mayPark?.() === true);
+    }
     const lastAt = clock.now() + stopTimeoutMs;
     if (drain === 'calls' && calls !== undefined) await within(clock, stopTimeoutMs, calls);
     const release = { isUnfinished: isUnfinished?.() === true };

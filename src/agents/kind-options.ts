@@ -1,4 +1,5 @@
 /** Validates the options of a kind of agents, and fills in their defaults. */
+
 import * as v from 'valibot';
 import {
   checkOptions,
@@ -9,12 +10,15 @@ import {
   text,
   wholeFrom,
 } from '../base/checks/arguments.ts';
+import { copyPayload } from '../base/encoding/payload-copy.ts';
+import { isPlainObject } from '../crdt/registry/record.ts';
 import { fieldNames } from '../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../protocols/registry/metadata.ts';
 import type { AgentKindOptions } from './agents.ts';
 import type { PlainContext } from './context.ts';
 import type { PlacementRules } from './placement/placement.ts';
+import { mergeOfStored } from './states/versions.ts';
 
 const hour = 3_600_000;
 /** Long enough for a model's answer, and short enough for a node to stop within a minute. Milliseconds. */
@@ -42,6 +46,9 @@ export const placementRules = v.strictObject({
 
 const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
+  initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
+  stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
+  migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   requires: placementRules.entries.requires,
@@ -76,6 +83,8 @@ export function kindConfig(name: string, options: object) {
   const sleeps = config.idleMs !== undefined;
   return {
     ...config,
+    initialState: copyPayload(config.initialState),
+    merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,
     /** How long an agent that goes on elsewhere may first finish the calls whose callers wait. */
     answerMs: config.stopTimeoutMs === undefined ? answerMs : 0,
@@ -83,7 +92,9 @@ export function kindConfig(name: string, options: object) {
     // These matter while the supervisor runs its agents.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
     /** What other nodes must know to wake its agents. */
-    sleep: sleeps ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }) } : {},
+    sleep: sleeps
+      ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }), ...(config.initialState && { mayBeDurable: true }) }
+      : {},
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(config), kind: name },
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
@@ -100,6 +111,8 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
   const numbers = [count !== undefined, perZone !== undefined, onEveryNode === true].filter(Boolean);
   const problems: Problems = { ...metadataProblems(metadataOf(given)) };
   if (numbers.length > 1) problems['count'] = 'cannot be given with perZone or onEveryNode: choose one of them';
+  if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
+    problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
 }
 

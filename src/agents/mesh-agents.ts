@@ -4,29 +4,29 @@ import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
-import { openedLater } from '../base/runtime/closable.ts';
-import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import { orderingArguments } from '../protocols/coordination/client/arguments.ts';
+import { maxValueBytes } from '../protocols/coordination/machine/limits.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
-import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
-import { copyOptions } from '../protocols/messaging/outgoing.ts';
-import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type {
+  AgentDetails,
   AgentFactory,
   AgentKind,
   AgentKindOptions,
   AgentStatus,
   Agents,
   AnyApi,
+  InspectOptions,
   KeyedAgent,
   KeyRange,
+  KindCount,
   RebalanceOptions,
   SavedAgent,
   StartedAgent,
@@ -37,6 +37,7 @@ import {
   allArguments,
   checkStart,
   getArguments,
+  inspectArguments,
   moveArguments,
   rangeArguments,
   rebalanceArguments,
@@ -45,6 +46,8 @@ import {
   stopArguments,
 } from './arguments.ts';
 import type { AgentFeatures, OwnedResources, PlainContext } from './context.ts';
+import { DurableHost } from './durable/durable-host.ts';
+import { keyedRef, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
@@ -65,9 +68,13 @@ import {
 import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
+import { MeshWorkflows } from './workflows/mesh-workflows.ts';
 
 export interface MeshAgentsParts
-  extends Omit<SupervisorParts, 'startChild' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom'>,
+  extends Omit<
+      SupervisorParts,
+      'startChild' | 'durable' | 'client' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom'
+    >,
     Pick<ArchiveParts, 'client' | 'status'>,
     Pick<SleepParts, 'suspects'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
@@ -77,6 +84,7 @@ export interface MeshAgentsParts
   readonly messaging: LocalMessaging;
   readonly infrastructure: Infrastructure;
   readonly features: AgentFeatures;
+  readonly workflows: MeshWorkflows;
 }
 
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
@@ -96,6 +104,8 @@ export class MeshAgents implements Agents {
   readonly #states: SavedStates;
   readonly #supervised: SupervisedAgents;
   readonly #sleep: Sleep;
+  /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
+  readonly #runs: MeshWorkflows;
   readonly #kinds = new Map<string, HostedKind>();
 
   constructor(parts: MeshAgentsParts) {
@@ -111,8 +121,12 @@ export class MeshAgents implements Agents {
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
+    this.#runs = new MeshWorkflows(parts.workflows.worker.tools);
+    const durable = new DurableHost(this.#runs);
+    parts.messaging.dispatcher.durable = durable;
     this.#supervisor = new Supervisor({
       ...parts,
+      durable,
       specs,
       states,
       kinds,
@@ -130,6 +144,7 @@ export class MeshAgents implements Agents {
     this.#supervised = supervised;
     this.#sleep = new Sleep({
       ...parts,
+      durable,
       startChild,
       hosts: specs.hosts,
       supervised: {
@@ -200,7 +215,9 @@ export class MeshAgents implements Agents {
       const text = `The kind '${kind}' has idleMs, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
       throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
     } else await this.#supervised.start(kind, id, options, wanted);
-    return withId(this.#parts.messaging.ref<Api>(id), id);
+    return sleeps && kindOfId(id) === kind
+      ? this.#refTo<Api>(kind, id)
+      : withId(this.#parts.messaging.ref<Api>(id), id);
   }
 
   async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
@@ -223,6 +240,7 @@ export class MeshAgents implements Agents {
     const sleeps = this.#sleep.kinds.mayWake(id);
     if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
     if (sleeps) had.push(await this.#sleep.delete(id, options));
+    this.#sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
     await this.#parts.settled();
     return wasRunning || had.includes(true);
   }
@@ -240,6 +258,28 @@ export class MeshAgents implements Agents {
         savedAt,
       };
     }
+  }
+
+  async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {
+    const { largeValues, signal, timeoutMs } = checkCall('inspect', inspectArguments, options, { id });
+    const { records } = this.#parts;
+    const record = await records.get(id, { signal, timeoutMs });
+    if (record === undefined) return undefined;
+    const [content, lastError] = await Promise.all([
+      records.contentOf(id, largeValues || record.bytes <= maxValueBytes, { signal, timeoutMs }),
+      this.#sleep.lastErrors.find(record.kind, id),
+    ]);
+    return { ...record, ...content, lastError };
+  }
+
+  async kinds(options: WaitOptions = {}): Promise<readonly KindCount[]> {
+    checkCall('kinds', orderingArguments, options);
+    const { records, registry } = this.#parts;
+    const count = async (kind: string): Promise<KindCount> => {
+      const [kept, awake] = [await records.count(kind, options), registry.query({ kind }).length];
+      return { kind, agents: Math.max(kept, awake), awake };
+    };
+    return Promise.all([...this.#sleep.kinds.names()].sort().map(count));
   }
 
   async deleteAll(kind: string, options: KeyRange = {}): Promise<number> {
@@ -260,6 +300,7 @@ export class MeshAgents implements Agents {
     await Promise.all(features.resources.map((owned) => owned.deleteAll(prefix, wait)));
     count += await records.deleteAll(kind, { prefix, signal });
     await stopAwake(false);
+    this.#sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
     // Those that have never had a record.
     for await (const saved of this.#states.archive.list(prefix, signal)) {
       if (isMeant(saved) && (await deleteOne(saved))) count += 1;
@@ -281,27 +322,12 @@ export class MeshAgents implements Agents {
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
-    const { messaging } = this.#parts;
-    const send = <Options extends CastOptions, Result>(
-      message: unknown,
-      options: Options | undefined,
-      deliver: (message: unknown, options: Options | undefined) => Promise<Result>,
-    ): Promise<Result> =>
-      messaging.sendQueues.takes(id)
-        ? deliver(message, options)
-        : this.#supervised.startAndSend(kind, id, message, options, deliver);
-    const target: RefTarget = {
-      call: <Reply>(_: unknown, message: unknown, options?: CallOptions) =>
-        send(message, options, (...sent) => messaging.call<Reply>(id, ...sent)),
-      cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
-      stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
-        const copies = [copyPayload(message), copyOptions(options)] as const; // The stream opens when it is read.
-        return openedLater(async () => (await open<Item>(...copies))[Symbol.asyncIterator]());
-      },
-    };
-    const open = <Item>(message: unknown, options?: StreamOptions) =>
-      send(message, options, async (sent) => messaging.stream<Item>(id, sent, options));
-    return withId(createRef<Api>(target, id), id);
+    return this.#refTo<Api>(kind, id);
+  }
+
+  #refTo<Api>(kind: string, id: AgentId): StartedAgent<Api> {
+    const [{ messaging }, workflows] = [this.#parts, this.#runs];
+    return keyedRef<Api>({ messaging, workflows, supervised: this.#supervised, kinds: this.#sleep.kinds }, kind, id);
   }
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {
@@ -369,7 +395,7 @@ export class MeshAgents implements Agents {
     } finally {
       this.#sleep.close();
       this.#supervisor.stop();
-      await Promise.all([this.#parts.records.stop(), this.#states.archive.stop()]);
+      await Promise.all([this.#runs.stop(), this.#parts.records.stop(), this.#states.archive.stop()]);
     }
   }
 
@@ -377,11 +403,6 @@ export class MeshAgents implements Agents {
     const { rng } = this.#parts;
     return `${start}${Array.from({ length: 8 }, () => letters[rng.below(letters.length)]).join('')}`;
   }
-}
-
-/** Returns the reference with its id as a property. */
-function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
-  return Object.assign(Object.create(ref as object), { id }) as StartedAgent<Api>;
 }
 
 /** Returns how many of the calls resolved with true. */

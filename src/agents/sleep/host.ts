@@ -24,6 +24,7 @@ import type { HostedKind } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import type { FencedStore } from '../states/fenced-store.ts';
 import type { Records } from '../states/records.ts';
+import { isNewerState } from '../states/versions.ts';
 import type { IdleWatch } from './idle.ts';
 import { kindOfId } from './kinds.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
@@ -44,8 +45,6 @@ export interface HostParts extends InstanceParts, Pick<CoordinationTools, 'suspe
   readonly obstacle: (id: AgentId) => string | undefined;
   readonly onFailed: (failed: FailedAgent) => void;
 }
-
-type Failed = Extract<WakeAnswer, { is: 'failed' }>;
 
 /**
  * - `idle`: it has no more to do here, or was stopped.
@@ -83,6 +82,8 @@ const searchMs = 20;
 const againMs = 50;
 /** A message waits this long for an agent that has failed, and is otherwise refused at once. Milliseconds. */
 const maxWaitMs = 1_000;
+/** How long a host remembers that an agent's state is too new for its code. Milliseconds. */
+const tooOldMs = 10_000;
 const maxBackoffs = 1_000;
 const maxFailureBytes = 8_192;
 
@@ -93,7 +94,10 @@ export class Host {
   /** Agents start and end in this asynchronous context, and not in that of the message that woke them. */
   readonly #context = new OwnContext();
   readonly #activations = new Map<AgentId, Activation>();
-  readonly #backoffs = new Map<AgentId, { readonly failures: number; readonly until: number; readonly last: Failed }>();
+  readonly #backoffs = new Map<
+    AgentId,
+    { readonly failures: number; readonly until: number; readonly last: WakeAnswer }
+  >();
   /** The activations that are not registered yet. */
   #starting = 0;
   #searchedAt = Number.NEGATIVE_INFINITY;
@@ -156,6 +160,7 @@ export class Host {
       reason: why === 'idle' ? fallsAsleep : endsHere,
       drain: drains[why],
       isHandOver,
+      mayPark: () => why === 'idle' && this.#activityOf(instance.id)?.isWorking === false,
       isUnfinished: () => isHandOver && (!instance.hasOpened || this.#activityOf(instance.id)?.isWorking === true),
     });
   }
@@ -260,11 +265,16 @@ export class Host {
     void activation.started.then(() => this.#activityOf(id)?.onRest(leave));
   }
 
-  #failed(id: AgentId, thrown: unknown): Failed {
+  #failed(id: AgentId, thrown: unknown): WakeAnswer {
     const now = this.#parts.clock.now();
+    if (isNewerState(thrown)) {
+      const last: WakeAnswer = { is: 'refused', why: thrown.message, isTooOld: true };
+      keepNewest(this.#backoffs, id, { failures: 0, until: now + tooOldMs, last }, maxBackoffs);
+      return last;
+    }
     const failure = describeThrown(thrown, maxFailureBytes);
     const why = failureText(failure);
-    const last: Failed = { is: 'failed', why, failure };
+    const last: WakeAnswer = { is: 'failed', why, failure };
     const backoff = this.#backoffs.get(id);
     const failures = backoff === undefined || now > backoff.until + goodRunMs ? 1 : backoff.failures + 1;
     const until = now + backoffMs(failures);

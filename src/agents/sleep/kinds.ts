@@ -3,7 +3,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey, kindOfKey } from '../supervision/entries.ts';
+import { isKindKey, kindKey, kindOfKey } from '../supervision/entries.ts';
 import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
 
 /** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
@@ -19,10 +19,13 @@ export class SleepingKinds {
   readonly hosts: KindHosts;
   /** The kinds to which a host gives `idleMs`. One without hosts stays, so that calls wait while all of them restart. */
   readonly #kinds = new Map<string, KindHost>();
+  readonly #mayBeDurable = new Set<string>();
+  readonly #entries: SharedEntries;
   readonly stop: () => void;
 
   constructor(entries: SharedEntries, hosts: KindHosts, onChange: () => void) {
     this.hosts = hosts;
+    this.#entries = entries;
     for (const kind of hosts.kinds()) this.#read(kind);
     this.stop = entries.onAnyKey((key) => {
       if (!isKindKey(key)) return;
@@ -36,6 +39,19 @@ export class SleepingKinds {
     const host = hosts.find(({ sleeps }) => sleeps);
     if (host !== undefined) this.#kinds.set(kind, host);
     else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
+    if (!this.has(kind)) this.#mayBeDurable.delete(kind);
+    else if (
+      this.#entries
+        .of(kindKey(kind))
+        .values()
+        .some((entry) => Object(entry).mayBeDurable === true)
+    )
+      this.#mayBeDurable.add(kind);
+  }
+
+  /** Whether the kind has the options that durable methods need. */
+  mayBeDurable(kind: string): boolean {
+    return this.#mayBeDurable.has(kind);
   }
 
   has(kind: string): boolean {

@@ -12,6 +12,7 @@ import { every, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { AgentAddress, WakeAttempt } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
@@ -25,13 +26,17 @@ import type { Resumption } from '../supervision/resumption.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
+import { LastErrors } from './last-errors.ts';
 import { Orphans, type OrphansParts } from './orphans.ts';
 import { findRequest, hostId, kindRequest, type SleepOptions, sleepRequest, wakeRequest } from './requests.ts';
 import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
 import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError' | 'onThrown'>,
+  extends Pick<
+      HostParts,
+      'clock' | 'durable' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError' | 'onThrown'
+    >,
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
     Pick<WakePlacerParts, 'membership'> {
@@ -54,6 +59,7 @@ const maxRequests = 65_536;
 
 export class Sleep {
   readonly kinds: SleepingKinds;
+  readonly lastErrors: LastErrors;
   readonly #parts: SleepParts;
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
@@ -74,7 +80,13 @@ export class Sleep {
     const placer = new WakePlacer({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.config.rules });
     this.kinds = kinds;
     this.#placer = placer;
-    this.#host = new Host({ ...parts, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
+    this.lastErrors = new LastErrors(parts);
+    parts.messaging.dispatcher.onAgentThrew = (...thrown) => this.lastErrors.note(...thrown);
+    const onFailed: HostParts['onFailed'] = (failed) => {
+      this.lastErrors.note(failed.agent, '', failed.error);
+      parts.onFailed(failed);
+    };
+    this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     this.#waker = new MeshWaker({ ...parts, kinds, placer, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
     this.#serve();
@@ -85,10 +97,13 @@ export class Sleep {
     messaging.setAgentLimits(hostId, { concurrency: maxRequests });
     registry.serve(hostId, {
       wake: (request: unknown) => this.#host.wake(v.parse(wakeRequest, request)),
-      sleep: (request: unknown) => {
+      ...this.lastErrors.methods,
+      sleep: async (request: unknown) => {
         const { id, next, isDeleted } = v.parse(sleepRequest, request);
         if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
-        return this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
+        const dropping = isDeleted ? this.#parts.durable.runnerOf(id)?.drop() : undefined;
+        const ending = this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
+        return (await Promise.all([ending, dropping]))[0];
       },
       kind: (request: unknown) => {
         const { kind } = v.parse(kindRequest, request);
@@ -112,9 +127,9 @@ export class Sleep {
 
   /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
   kindOf(config: KindConfig, idleMs: number, make: HostedKind['factory']): SleepingKind {
-    const { clock, messaging } = this.#parts;
+    const { clock } = this.#parts;
     const idle = new IdleWatch(clock, idleMs);
-    const parts = { clock, progressOf: (id: AgentId) => messaging.progressOf(id) };
+    const parts = { clock, progressOf: (id: AgentId) => this.#progressOf(id) };
     const factory = async (context: PlainContext) => {
       const { id, signal } = context;
       // A child or a member of a team lives as long as what it belongs to.
@@ -139,6 +154,12 @@ export class Sleep {
       return handler;
     };
     return { config, factory, idle };
+  }
+
+  #progressOf(id: AgentId): MailboxProgress {
+    const mailbox = this.#parts.messaging.progressOf(id);
+    const runner = this.#parts.durable.runnerOf(id);
+    return runner ? { isBusy: mailbox.isBusy || runner.isBusy, ended: mailbox.ended + runner.events } : mailbox;
   }
 
   define(kind: SleepingKind): void {

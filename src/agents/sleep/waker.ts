@@ -122,6 +122,8 @@ export class MeshWaker implements Waker {
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
       if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
+      // Early in a deploy, most hosts are.
+      if (answer.is === 'refused' && answer.isTooOld) hops -= 1;
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
         search.why = `${entries.nameOf(answer.node)} holds it. If that node hangs or is cut off, its lease ends within ${duration(recordLeaseMs)}`;

@@ -1,5 +1,7 @@
 /** Implements `Records`. There is one for each node. */
+
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -13,18 +15,29 @@ import {
   type ArchivedSave,
   type CommandOf,
   clearedSchema,
+  listsSchema,
   maxRecordInputBytes,
   orphansSchema,
   orphanTopic,
   recordSchema,
   recordsSchema,
+  savesSchema,
   sizeOf,
   takenSchema,
 } from './commands.ts';
 import { FencedStore } from './fenced-store.ts';
 import { RecordHolder, type RecordTools } from './record-holder.ts';
-import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
+import type {
+  Orphan,
+  RecordContent,
+  RecordInfo,
+  RecordListOptions,
+  Records,
+  TakeOptions,
+  TakeResult,
+} from './records.ts';
 import { inRank } from './version-vector.ts';
+import { readVersioned } from './versions.ts';
 
 type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token'>;
 
@@ -124,6 +137,18 @@ export class AgentRecords implements Records {
     return record && infoOf(record);
   }
 
+  async contentOf(id: AgentId, withState: boolean, options?: OrderingOptions): Promise<RecordContent> {
+    const { client } = this.#tools;
+    const answer = await client.query({ kind: 'states.lists', id }, options).catch(ignoring('WRONG_VERSION'));
+    const lists = Object.fromEntries(answer === undefined ? [] : parseReply(listsSchema, unwrap(answer)));
+    while (withState) {
+      const saves = parseReply(savesSchema, unwrap(await client.query({ kind: 'states.get', id }, options)));
+      const found = await this.#stateOf('', saves, { ...options }).then(readVersioned, ignoring(isReleased));
+      if (found !== undefined) return { lists, state: found.state, stateVersion: found.version };
+    }
+    return { lists, state: undefined, stateVersion: undefined };
+  }
+
   async *list(
     kind: string,
     { prefix = '', after, ...options }: RecordListOptions = {},
@@ -221,8 +246,8 @@ function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): Ho
       `Agent '${id}' cannot be started as '${kind}': the id has a state of the kind '${String(data['kind'])}'. Delete that, or choose another id.`,
     IDENTITY_IN_USE: () => 'A later process with the key of this node holds agents. Give each process its own key.',
   });
-  const { token, losses, saves, input } = taken as NonNullable<typeof taken>;
-  Object.assign(record, { token, losses }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
+  const { token, losses, saves, input, lists, isDue } = taken as NonNullable<typeof taken>;
+  Object.assign(record, { token, losses, lists, isDue }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
   return { outcome: 'taken', record, saves, input };
 }
 

@@ -1,4 +1,5 @@
 /** The commands, queries and answers of the archive and of the records of strong agents. */
+
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -11,6 +12,10 @@ import { isFenced, type SaveName, versionVectorSchema } from './version-vector.t
 export const recordLeaseMs = 10_000;
 /** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
 export const maxRecordInputBytes = 16_384;
+
+/** The most lists of one agent, and the most characters in a name. An edit of all of them fits into one command. */
+export const maxLists = 64;
+export const maxListName = 64;
 
 /** Has an event when the kind has new orphans. */
 export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
@@ -30,6 +35,11 @@ const prefix = v.pipe(v.string(), v.maxLength(maxNameLength));
 const turn = v.strictTuple([whole(), whole()]);
 /** Rises with each take of a process. A resent take keeps its number. */
 const attempt = whole(1);
+
+const list = v.pipe(name, v.maxLength(maxListName));
+/** [list, how many of its items stay, how many follow them, those as one encoded array]. */
+const listEdit = v.strictTuple([list, whole(), whole(0, 2 ** 32), storedValue]);
+export type ListEdit = v.InferOutput<typeof listEdit>;
 
 export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
@@ -57,6 +67,9 @@ export const commands = v.variant('kind', [
       v.check((given) => isFenced(given)),
     ),
     need,
+    lists: v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists))),
+    /** The end of the durable call that has made these changes. Its answer is the answer. */
+    ends: v.optional(v.looseObject({ kind: v.literal('journal.append') })),
   }),
   v.strictObject({
     kind: v.literal('states.release'),
@@ -78,6 +91,8 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.filter'), version: whole() }),
   v.strictObject({ kind: v.literal('states.record'), id: name }),
   v.strictObject({ kind: v.literal('states.records'), of: name, prefix, after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('states.lists'), id: name }),
+  v.strictObject({ kind: v.literal('states.items'), id: name, token: whole(), list, start: whole(), end: whole() }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
 ]);
@@ -102,12 +117,19 @@ export const pageSchema = v.object({ saves: v.array(v.tuple([v.string(), v.strin
 export const filterSchema = v.object({ version: whole(), bytes: v.optional(bytesOf(filterBytes)) });
 export const withdrawnSchema = v.tuple([v.string(), whole()]);
 export const attendedSchema = v.object({ session: whole(), withdrawn: v.array(withdrawnSchema) });
+/** Each with its length. */
+export const listsSchema = v.array(v.tuple([v.string(), whole()]));
+/** [index of the first item, number of items, an encoded array that begins with them]. */
+export const segmentsSchema = v.array(v.tuple([whole(), whole(), storedValue]));
+export type Segment = v.InferOutput<typeof segmentsSchema>[number];
 export const takenSchema = v.object({
   session: whole(),
   token: whole(),
   losses: whole(),
   input: v.optional(storedValue),
   saves: savesSchema,
+  lists: v.optional(listsSchema),
+  isDue: v.optional(v.boolean(), false),
 });
 /** The id, the kind, the size of the state, the timestamp of the last save or 0, and the holder. */
 export const recordSchema = v.tuple([v.string(), v.string(), whole(), whole(), v.optional(knownNode)]);

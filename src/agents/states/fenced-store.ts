@@ -1,12 +1,14 @@
 /** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
+
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
 import type { LossReason } from '../../protocols/coordination/client/lease.ts';
-import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
-import { recordLeaseMs } from './commands.ts';
+import type { RetryOptions, Sent } from '../../protocols/coordination/client/ordering.ts';
+import type { Answer } from '../../protocols/coordination/machine/context.ts';
+import { type ListEdit, recordLeaseMs } from './commands.ts';
 import type { HeldMember, RecordHolder, RecordTools } from './record-holder.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -19,6 +21,16 @@ const whyLost: Partial<Record<LossReason, string>> = {
 const leaseEnded =
   "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
 
+/** What one command stores. */
+interface Write {
+  readonly state: Uint8Array;
+  readonly lists?: readonly ListEdit[];
+  /** The `journal.append` that ends a durable call. If the run cannot end, the answer is `CONFLICT`. */
+  readonly ends?: Sent;
+  /** Called before `saving` resolves. */
+  readonly onStored?: () => void;
+}
+
 export class FencedStore implements StateStore, HeldMember {
   readonly id: AgentId;
   readonly kind: string;
@@ -28,6 +40,9 @@ export class FencedStore implements StateStore, HeldMember {
   token = 0;
   /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
   losses = 0;
+  /** When it was taken: the lengths of its lists, and whether a durable call could go on. */
+  lists: readonly (readonly [string, number])[] | undefined;
+  isDue = false;
   /** A copy of the take may still be on its way. */
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */
@@ -37,7 +52,7 @@ export class FencedStore implements StateStore, HeldMember {
   readonly #lost = new AbortController();
   /** Aborts the release. */
   readonly #done = new AbortController();
-  readonly #queue = new SaveQueue((state) => this.#write(state));
+  readonly #queue = new SaveQueue(async (next: () => Write) => this.#write(next()));
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
   #bytes = 0;
@@ -97,9 +112,14 @@ export class FencedStore implements StateStore, HeldMember {
   /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
   async save(state: Value): Promise<void> {
     const bytes = encodeState(this.id, state);
+    await this.write(() => ({ state: bytes }));
+  }
+
+  /** Like `save`. `next` is called when its turn comes, unless a later write has replaced it. */
+  async write(next: () => Write): Promise<Answer> {
     if (!this.isHeld) throw this.signal.reason;
     if (this.releasing !== undefined) throw this.#lossOf('released');
-    await this.#queue.save(bytes);
+    return this.#queue.save(next);
   }
 
   /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */
@@ -119,25 +139,32 @@ export class FencedStore implements StateStore, HeldMember {
     if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
   }
 
-  async #write(state: Uint8Array): Promise<void> {
+  async #write({ state, lists = [], ends, onStored }: Write): Promise<Answer> {
     const { client, clock } = this.#tools;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
     // Even if it fails, it may be stored. So the next one must be later.
     this.#parents = [name];
-    const need = state.length > Math.max(this.#bytes, maxStateBytes) ? 'new' : 'open';
-    const command = { kind: 'states.write', id, token, save: { ...name, state }, need };
-    const answer = await client.repeat(command, { ...resentUntil(signal), need }).catch((error: unknown) => {
-      if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
-      throw signal.aborted ? signal.reason : error;
-    });
+    const grows = state.length > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
+    const need = grows && ends === undefined ? 'new' : 'open';
+    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }) };
+    const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
+    const answer = await client
+      .repeat(command, { ...resentUntil(signal), need, hasManyValues: true })
+      .catch((error: unknown) => {
+        if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
+        throw signal.aborted ? signal.reason : error;
+      });
     if (!answer.ok && answer.code === 'STALE_TOKEN') {
       if (answer.data['isDeleted'] === true) this.lose('withdrawn');
       else this.#holder.end('expired');
       throw signal.reason;
     }
+    if (!answer.ok && answer.code === 'CONFLICT') return answer;
     unwrap(answer);
     this.#bytes = state.length;
+    onStored?.();
+    return answer;
   }
 
   async #release(isUnfinished: boolean): Promise<void> {
@@ -177,7 +204,7 @@ export class FencedStore implements StateStore, HeldMember {
 }
 
 /** Resends until the signal aborts. An attempt has time for a change of the primary. */
-const resentUntil = (signal: AbortSignal): RetryOptions => ({
+export const resentUntil = (signal: AbortSignal): RetryOptions => ({
   signal,
   retryUnsent: true,
   timeoutMs: recordLeaseMs,

@@ -45,6 +45,10 @@ export const attempts = table<[session: number, id: string], readonly [attempt: 
 /** The tokens of deleted records, until their holder has released them. */
 const withdrawn = table<[session: number, id: string], number>('states.withdrawn');
 const orphans = table<[kind: string, id: string], number>('states.orphan');
+/** The agents with a durable call that can go on. Each is held, or an orphan. */
+const due = table<[id: string]>('states.due');
+/** The durable calls of each agent. The journal keeps both tables up to date. */
+export const runsOfAgent = table<[id: string, run: number]>('states.run');
 
 /** Returns the payer of a node's rows that belong to no single kind. */
 export const asHolder = (node: NodeId): Payer => ({ node, name: '' });
@@ -99,8 +103,9 @@ function sweep(session: number, context: RowContext): void {
     const hold = holdOf(rows, id);
     if (hold?.session !== session) continue;
     rows.delete(holds, [id]);
-    if (isClosed || hold.losses === undefined) continue;
-    rows.put(orphans, [hold.kind, id], lossesAfter(hold, context.time), { node, name: hold.kind });
+    const isLost = !isClosed && hold.losses !== undefined;
+    if (!isLost && !isDue(rows, id)) continue;
+    rows.put(orphans, [hold.kind, id], isLost ? lossesAfter(hold, context.time) : 0, { node, name: hold.kind });
     kinds.add(hold.kind);
   }
   for (const kind of kinds) context.emit(orphanTopic(kind), true);
@@ -149,9 +154,24 @@ export function letGo({ number, node }: Incarnation, id: string, isUnfinished: b
   const hold = holdOf(rows, id);
   if (hold?.session !== number) return;
   rows.delete(holds, [id]);
-  if (!isUnfinished || hold.losses === undefined) return;
+  if ((!isUnfinished || hold.losses === undefined) && !isDue(rows, id)) return;
   rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
   context.emit(orphanTopic(hold.kind), true);
+}
+
+export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(runsOfAgent, [agent]) !== undefined;
+
+export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
+
+/** `node` has made the call for which the agent `KIND/KEY` is due. Undefined if it is not due. */
+export function setDue(id: string, node: NodeId | undefined, { rows, emit }: RowContext): void {
+  if (node === undefined) rows.delete(due, [id]);
+  if (node === undefined || isDue(rows, id)) return;
+  const kind = id.slice(0, id.indexOf('/'));
+  rows.put(due, [id], true, { node, name: kind });
+  if (rows.has(holds, [id]) || rows.has(orphans, [kind, id])) return;
+  rows.put(orphans, [kind, id], 0, { node, name: kind });
+  emit(orphanTopic(kind), true);
 }
 
 /** Takes a record away from its holder, and tells it. Returns whether it was held. */

@@ -2,9 +2,11 @@
  * The records of strong agents, as the node that runs them sees them. A node takes a record, saves under its token, and
  * releases it. All records of a node are held under one lease.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { AgentDetails } from '../agents.ts';
 import type { FencedStore } from './fenced-store.ts';
 
 export interface TakeOptions extends OrderingOptions {
@@ -34,6 +36,8 @@ export interface RecordInfo {
   /** Milliseconds since 1970; undefined if it has never saved. */
   readonly savedAt: number | undefined;
 }
+
+export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion'>;
 
 /** An agent whose holder was lost. It stays one until it is taken or deleted. */
 export interface Orphan {

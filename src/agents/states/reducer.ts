@@ -10,6 +10,7 @@
  *
  * Invariant: no save of an agent includes another one that is kept.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import { type Answer, done, refused } from '../../protocols/coordination/machine/context.ts';
@@ -29,8 +30,10 @@ import {
   endIncarnation,
   enter,
   forgetOrphan,
+  hasRuns,
   type Incarnation,
   incarnationOf,
+  isDue,
   isWithdrawn,
   lease,
   letGo,
@@ -43,6 +46,7 @@ import {
   withdrawnFrom,
 } from './holds.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
+import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import {
   addToFilter,
   countOf,
@@ -113,6 +117,13 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
         return done(filterOf(rows, query.version));
       case 'states.record':
         return done(recordOf(rows, query.id, savesOf(rows, query.id)));
+      case 'states.lists':
+        return done(listsOf(rows, query.id));
+      case 'states.items': {
+        const { id, token, list, start, end } = query;
+        if (validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
+        return done(pageOfItems(rows, id, list, start, end));
+      }
       case 'states.count':
         return done(countOf(rows, query.of));
       case 'states.orphans':
@@ -124,7 +135,10 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
 
   expire(deadline: RowDeadline, context: RowContext): void {
     if (deadline.kind === 'timer') onTimer(deadline, context);
-    else forgetDeletion(deadline, context);
+    else {
+      forgetDeletion(deadline, context);
+      sweepLists(deadline.key as string, context);
+    }
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
@@ -145,6 +159,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
   if (stay.length >= maxConflicts || validHoldOf(context.rows, id) !== undefined) return refused('CONFLICT', { id });
   if (save.state === undefined) {
     putSave(id, { ...save, until: context.time + deletionMs }, { before, stay }, context);
+    if (!stay.some(exists)) deleteBelongings(id, context);
     return done();
   }
   putSave(id, save, { before, stay }, context);
@@ -157,7 +172,7 @@ const replaces = (a: ArchivedSave, b: ArchivedSave): boolean =>
   a.kind === b.kind ? includes(a, b) : a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
 
 /** Stores a fenced save. */
-function write({ id, token, save }: CommandOf<'write'>, context: RowCommandContext): Answer {
+function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: RowCommandContext): Answer {
   const { rows, client } = context;
   const hold = validHoldOf(rows, id);
   if (hold?.token !== token || hold.node !== client) {
@@ -168,12 +183,25 @@ function write({ id, token, save }: CommandOf<'write'>, context: RowCommandConte
   const before = savesOf(rows, id);
   // It is a copy, or a later save has overtaken it.
   if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
+  if (lists && !editLists(id, lists, { node: client, name: kind }, context)) return refused('INVALID_ARGUMENT', { id });
   putSave(id, { ...save, kind }, { before }, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
     const isKeyed = hold.losses !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
   }
-  return done();
+  return ends === undefined ? done() : context.forward(ends, client);
+}
+
+/** Lets the agent's current durable call follow its record. That is never refused. */
+function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext): void {
+  const command = { kind: 'journal.follow', agent, how };
+  if (isDue(context.rows, agent)) context.forward(command, context.client);
+}
+
+function deleteBelongings(agent: string, context: RowCommandContext): void {
+  const command = { kind: 'journal.drop', agent };
+  if (hasRuns(context.rows, agent)) context.forward(command, context.client);
+  deleteLists(agent, asHolder(context.client), context);
 }
 
 function asIncarnation(
@@ -195,6 +223,7 @@ function asIncarnation(
   if (last > attempt) return done(number);
   const hold = validHoldOf(rows, id);
   letGo(session, id, isUnfinished, context);
+  if (hold?.session === number) moveRun(id, 'left', context);
   const fallsAsleep = hold?.session === number && hold.losses !== undefined && !isUnfinished;
   if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, ownsRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
@@ -221,9 +250,12 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
     putHold(id, hold, context);
     if (losses !== undefined) forgetOrphan(kind, id, context);
     rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
+    moveRun(id, 'lost', context);
   }
+  const lists = listsOf(rows, id);
+  const more = { ...(lists.length > 0 && { lists }), ...(isDue(rows, id) && { isDue: true }) };
   const saves = published(before.filter((save) => save.kind === kind));
-  return done({ session, token: hold.token, losses: hold.losses ?? 0, input: rows.get(inputs, [id]), saves });
+  return done({ session, token: hold.token, losses: hold.losses ?? 0, input: rows.get(inputs, [id]), saves, ...more });
 }
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
@@ -252,7 +284,7 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
   const before = savesOf(rows, id);
   const [only, other] = before;
   if (only === undefined || other !== undefined || only.state !== undefined) return;
-  if (rows.has(inputs, [id]) || ownsRows(rows, id)) return;
+  if (rows.has(inputs, [id]) || hasRuns(rows, id) || ownsRows(rows, id)) return;
   if (only.savedAt === 0) removeOnlySave(id, only, context);
   else putSave(id, { ...only, until: time + deletionMs }, { before }, context);
 }
@@ -260,6 +292,7 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
 /** Returns whether the agent existed, or was held. */
 function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
   const wasHeld = withdraw(id, context);
+  deleteBelongings(id, context);
   const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
   const deletion = { ...fencedAfter(before, msToStamp(context.time)), until: context.time + deletionMs };

@@ -25,23 +25,23 @@ export interface StateStore {
 export const encodeState = (id: AgentId, state: Value): Uint8Array => encodeLarge(`The state of agent '${id}'`, state);
 
 /** Writes the states of one agent one at a time. Of the states that wait, only the latest is written. */
-export class SaveQueue {
+export class SaveQueue<Save = Uint8Array, Result = void> {
   /** Resolves when the last save has settled. Undefined while nothing is being written. */
   last: Promise<void> | undefined;
   /** The save that waits for its turn. */
-  #next: { state: Uint8Array; readonly done: Promise<void> } | undefined;
-  readonly #write: (state: Uint8Array) => Promise<void>;
+  #next: { state: Save; readonly done: Promise<Result> } | undefined;
+  readonly #write: (state: Save) => Promise<Result>;
 
-  constructor(write: (state: Uint8Array) => Promise<void>) {
+  constructor(write: (state: Save) => Promise<Result>) {
     this.#write = write;
   }
 
-  save(state: Uint8Array): Promise<void> {
+  save(state: Save): Promise<Result> {
     if (this.#next !== undefined) {
       this.#next.state = state;
       return this.#next.done;
     }
-    const begin = (): Promise<void> => {
+    const begin = (): Promise<Result> => {
       this.#next = undefined;
       return this.#write(next.state);
     };

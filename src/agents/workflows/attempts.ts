@@ -68,7 +68,7 @@ const longestBackoffMs = 60_000;
  * Says whose step is running. Calls inside a step are forbidden: a replay skips the step, and would number the later
  * calls differently.
  */
-const inStep = new AsyncLocalStorage<Attempts>();
+const inStep = new AsyncLocalStorage<{ readonly of: Attempts }>();
 
 export class Attempts {
   readonly #parts: AttemptParts;
@@ -95,8 +95,10 @@ export class Attempts {
     this.#over = over;
   }
 
-  get isInStep(): boolean {
-    return inStep.getStore() === this;
+  /** Identifies the attempt in which the calling code runs, if that is one of this run. */
+  get current(): object | undefined {
+    const attempt = inStep.getStore();
+    return attempt?.of === this ? attempt : undefined;
   }
 
   get isQueued(): boolean {
@@ -237,7 +239,7 @@ export class Attempts {
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
     let blocked: QuorateError | undefined;
     const running = underLease(
-      () => inStep.run(this, traced),
+      () => inStep.run({ of: this }, traced),
       `Step '${name}'`,
       leaseMs,
       tools,

@@ -33,14 +33,14 @@ import {
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts, type Step } from './jobs.ts';
-import { type Entry, type Head, isLargeValue, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, type Head, isLargeValue, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
 import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
-import { OwnJournal } from './own-journal.ts';
+import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
 import { Progress } from './progress.ts';
 import type { RunEnd } from './run-result.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
+export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, Pick<OwnJournalParts, 'sendEnd'> {
   readonly tools: Pick<
     CoordinationTools,
     'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError' | 'onThrown'
@@ -50,6 +50,9 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
   readonly context: OwnContext;
   /** Called when the journal has ended, or continues as new. */
   readonly onEnded: () => void;
+  readonly onEntry?: ((entry: Entry) => void) | undefined;
+  /** Called when the code has returned or continues as new. If it throws, the run fails. */
+  readonly beforeEnd?: (() => void) | undefined;
 }
 
 /**
@@ -105,6 +108,7 @@ export class Execution {
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
       onNews: () => void this.#deliver(),
+      sendEnd: parts.sendEnd,
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
         const { call = -1, name: was = '' } = 'call' in entry ? entry : {};
@@ -130,6 +134,35 @@ export class Execution {
   /** Steps wait for a slot, and none is running. So the run can move at no cost. */
   get isQueued(): boolean {
     return this.#attempts.isQueued;
+  }
+
+  get currentStep(): object | undefined {
+    return this.#attempts.current;
+  }
+
+  get isOver(): boolean {
+    return this.#over.aborted;
+  }
+
+  /** False if it is over, or can be parked: the code only waits for signals, timers, children or the end of a pause. */
+  get isWorking(): boolean {
+    if (this.isOver) return false;
+    const isLevel = !this.#isDelivering && this.delivered === this.#journal.entries.length && !this.#journal.written();
+    const waits = this.#calls.size > 0 && this.#attempts.isResting && this.children.awaited.size <= maxAwaited;
+    return !isLevel || !waits || this.#isClosed || this.#ending.aborted;
+  }
+
+  /** Gives up a run that is not working, until what it waits for has happened. */
+  park(): Promise<void> {
+    const parks = { length: this.delivered, until: this.#calls.nextTimerAt, children: [...this.children.awaited] };
+    this.#attempts.stop(notOwner());
+    return this.write({ kind: 'left', parks });
+  }
+
+  /** Stands in for the code of a durable method that the agent no longer has. */
+  lacksCode(method: string): Promise<never> {
+    this.#refuse({ call: 0, was: method });
+    return new Promise(() => undefined);
   }
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
@@ -239,7 +272,7 @@ export class Execution {
   }
 
   assertOutsideOfSteps(name: string): void {
-    if (this.#attempts.isInStep) throw calledInStep(this.id, name);
+    if (this.currentStep !== undefined) throw calledInStep(this.id, name);
   }
 
   keyOf(number: number, name: string): string {
@@ -261,7 +294,7 @@ export class Execution {
     if (this.#ending.aborted || !this.#calls.has(number)) return;
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
     const timer = this.#parts.tools.clock.after(waitMs, () => void this.write(outcome));
-    this.#calls.setTimer(number, timer);
+    this.#calls.setTimer(number, timer, time);
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */
@@ -280,6 +313,7 @@ export class Execution {
     this.#isClosed = true;
     try {
       const end = await last();
+      this.#parts.beforeEnd?.();
       // In a simulation, a loop that takes no time would keep the clock from ever moving.
       const { clock } = this.#parts.tools;
       if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
@@ -393,6 +427,7 @@ export class Execution {
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
   #onEntry(entry: Entry, index: number): void {
     const { kind } = entry;
+    this.#parts.onEntry?.(entry);
     this.progress.onEntry(entry, index);
     this.#isolation.onEntry(entry);
     this.#jobs.onEntry(entry);

@@ -33,6 +33,7 @@ import type {
 const startArguments = v.object({ workflow: givenName, id: v.optional(givenName), ...orderingOptions });
 const listArguments = v.object({
   workflow: v.optional(givenName),
+  agent: v.optional(givenName),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),
@@ -41,7 +42,7 @@ const listArguments = v.object({
 
 export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
-  readonly #worker: WorkflowWorker;
+  readonly worker: WorkflowWorker;
   readonly #handles: HandleParts;
   /** The number in the last id that was generated. */
   #lastId: number | undefined;
@@ -49,7 +50,7 @@ export class MeshWorkflows implements Workflows {
   constructor(tools: CoordinationTools, warn: (message: string) => void = () => undefined) {
     const stopping = new AbortController();
     this.#tools = tools;
-    this.#worker = new WorkflowWorker({
+    this.worker = new WorkflowWorker({
       tools,
       stopping,
       startChild: (child, parent, signal) =>
@@ -60,7 +61,7 @@ export class MeshWorkflows implements Workflows {
       reader: new RunReader(tools, warn),
       stopping: stopping.signal,
       newId: (workflow) => this.#nextId(workflow),
-      endOf: (id, signal) => this.#worker.endOf(id, signal),
+      endOf: (id, signal) => this.worker.endOf(id, signal),
     };
   }
 
@@ -69,7 +70,7 @@ export class MeshWorkflows implements Workflows {
     code: (flow: Flow, input: Input) => Result | Promise<Result>,
     options: WorkflowOptions = {},
   ): Workflow<Input, Result> {
-    const [version, dispose] = this.#worker.define(name, code, options);
+    const [version, dispose] = this.worker.define(name, code, options);
     return {
       name,
       version,
@@ -101,7 +102,7 @@ export class MeshWorkflows implements Workflows {
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
     const { id, workflow, input, isGenerated, isUndoable } = started;
     const { client, telemetry } = this.#tools;
-    const onAnswer = this.#worker.claim(started);
+    const onAnswer = this.worker.claim(started);
     const command = {
       kind: 'journal.start',
       id,
@@ -141,6 +142,6 @@ export class MeshWorkflows implements Workflows {
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
   stop(): Promise<void> {
-    return this.#worker.stop();
+    return this.worker.stop();
   }
 }

@@ -4,7 +4,7 @@ import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { decoded, failureIn } from './failures.ts';
 import type { Undo } from './jobs.ts';
-import type { Entry } from './journal/commands.ts';
+import { type Entry, forEver } from './journal/commands.ts';
 
 /** A call whose outcome the code has not received yet. */
 export interface Call {
@@ -29,7 +29,7 @@ export class OpenCalls {
   /** For each call that is in the journal and that the code has not made yet, its last entry. */
   readonly ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
   readonly #calls = new Map<number, Call>();
-  readonly #timers = new Map<number, Timer>();
+  readonly #timers = new Map<number, { readonly timer: Timer; readonly at: number }>();
 
   get size(): number {
     return this.#calls.size;
@@ -53,12 +53,17 @@ export class OpenCalls {
   }
 
   /** The timer is cancelled when the call ends. */
-  setTimer(number: number, timer: Timer): void {
-    this.#timers.set(number, timer);
+  setTimer(number: number, timer: Timer, at: number): void {
+    this.#timers.set(number, { timer, at });
+  }
+
+  /** The agreed time of the earliest timer, or `forEver`. */
+  get nextTimerAt(): number {
+    return this.#timers.values().reduce((first, { at }) => Math.min(first, Math.ceil(at)), forEver);
   }
 
   cancelTimers(): void {
-    for (const timer of this.#timers.values()) timer.cancel();
+    for (const { timer } of this.#timers.values()) timer.cancel();
     this.#timers.clear();
   }
 
@@ -66,7 +71,7 @@ export class OpenCalls {
   settle({ kind, call: number = -1 }: Entry, value: Uint8Array | undefined, index: number): void {
     const call = this.#calls.get(number) as Call;
     this.#calls.delete(number);
-    this.#timers.get(number)?.cancel();
+    this.#timers.get(number)?.timer.cancel();
     this.#timers.delete(number);
     this.freshSteps = [];
     try {

@@ -6,7 +6,7 @@
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import { type ErrorMessages, parseReply } from '../../protocols/coordination/client/answers.ts';
-import { isRetryable } from '../../protocols/coordination/client/client.ts';
+import { isRetryable, type Sent } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Answer } from '../../protocols/coordination/machine/context.ts';
@@ -36,6 +36,8 @@ export interface OwnJournalParts {
   readonly onEntry: (entry: Entry, index: number) => void;
   /** Called after each batch of new entries. */
   readonly onNews: () => void;
+  /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
+  readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
   readonly isUndoing: () => boolean;
   /** Called when this entry has found no room for some time. It is dropped, with all that wait behind it. */
   readonly onNoRoom: (entry: Written, error: QuorateError) => void;
@@ -61,6 +63,8 @@ const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(
 const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
   typeof value === 'object' ? value.length : 0;
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
+const endsWell = (entry: Written): boolean =>
+  entry.kind === 'continued' || (entry.kind === 'ended' && entry.name === 'done');
 const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(entry);
 
 const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
@@ -238,10 +242,11 @@ export class OwnJournal {
   async #append(entries: readonly Written[]): Promise<void> {
     const { tools, id, token, over } = this.#parts;
     const command = { kind: 'journal.append', id, token, entries };
-    let answer: Answer | undefined;
+    const { sendEnd } = this.#parts;
+    let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {
       // Only uploads and retries need a signal. One command ends by itself, and its token fences it.
-      if (entries.every(isSmall)) answer = await tools.client.submit(command);
+      if (entries.every(isSmall)) answer ??= await tools.client.submit(command);
     } catch (error) {
       if (!isRetryable(error)) throw error;
     }

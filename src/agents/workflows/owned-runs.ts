@@ -9,7 +9,7 @@ import type { Following } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Execution } from './execution.ts';
 import { notOwner } from './failures.ts';
-import { type Entry, nodeTopic, type OwnedPage, ownedSchema } from './journal/commands.ts';
+import { asHost, claimedSchema, type Entry, nodeTopic, type OwnedPage, ownedSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
 export interface Assignment {
@@ -19,9 +19,19 @@ export interface Assignment {
   readonly token: number;
   /** Set if an earlier run may have had this id. It never repeats, and belongs into the keys of the steps. */
   readonly mark: number | undefined;
+  /** For a durable method: its agent, and the token of the record. */
+  readonly agent?: readonly [id: string, hold: number] | undefined;
+}
+
+/** A run that this node has started with `claim`. */
+interface Claimed extends Pick<Assignment, 'id' | 'workflow' | 'agent'> {
+  readonly input: Uint8Array;
+  readonly trace: string | undefined;
 }
 
 export interface OwnedRunsParts {
+  /** Follows the runs of this node's agents, and not those of its workflows. */
+  readonly ofAgents?: true;
   /** Returns an execution that has not started, or undefined if this node does not want the run. */
   readonly execute: (assignment: Assignment) => Execution | undefined;
 }
@@ -48,7 +58,7 @@ export class OwnedRuns {
     this.#tools = tools;
     this.#parts = parts;
     this.#following = tools.client.follow({
-      topics: [nodeTopic(tools.self)],
+      topics: [nodeTopic(parts.ofAgents ? asHost(tools.self) : tools.self)],
       read: (signal) => this.#read(signal),
       onEvent: (id) => this.#onEvent(id),
       onGap: () => {
@@ -67,13 +77,17 @@ export class OwnedRuns {
     this.executions.clear();
   }
 
-  /** Begins a run that came with the answer to its start, unless a read was faster. `previous` is the token before it. */
-  adopt(assignment: Assignment, previous: number, entries: readonly Entry[]): void {
-    const { id, token } = assignment;
+  /** Begins a run if it came with the answer to its start, unless a read was faster. */
+  adopt({ id, workflow, agent, input, trace }: Claimed, answer: Value): void {
+    const claimed = parseReply(claimedSchema, answer);
+    if (claimed === undefined) return;
+    const [version, token, previous, at, mark] = claimed;
+    const { self: node } = this.#tools;
     if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
     if (previous <= this.#highest) this.#highest = token;
     this.#newer?.set(id, token);
-    this.#begin(assignment, entries);
+    const started: Entry = { kind: 'started', at, node, name: trace, value: input };
+    this.begin({ id, workflow, version, token, mark, agent }, [started, { kind: 'taken', at, node }]);
   }
 
   /** Looks for runs that this node has got without being told. */
@@ -135,24 +149,31 @@ export class OwnedRuns {
         while ((tokens.at(-1) ?? Number.POSITIVE_INFINITY) <= after) tokens.pop();
         after = Math.max(after, Math.min((tokens.at(-1) ?? Number.POSITIVE_INFINITY) - 1, highest));
       }
-      const query = { kind: 'journal.owned', node, after, known: highest };
+      const query = {
+        kind: 'journal.owned',
+        node,
+        after,
+        known: highest,
+        ...(this.#parts.ofAgents && { agent: true }),
+      };
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = parseReply(ownedSchema, accepted(answer));
-      for (const [id, workflow, version, token, length, entries, mark] of page.runs) {
+      for (const [id, workflow, version, token, length, entries, mark, agent] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
         if (known?.token === token) {
           doubted.delete(known);
           known.readUpTo(length);
-        } else if (token > (this.#newer?.get(id) ?? 0)) this.#begin({ id, workflow, version, token, mark }, entries);
+        } else if (token > (this.#newer?.get(id) ?? 0))
+          this.begin({ id, workflow, version, token, mark, agent }, entries);
       }
       after = page.next;
     }
     return pages;
   }
 
-  #begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
+  begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
     this.executions.get(assignment.id)?.stop(notOwner());
     const execution = this.#parts.execute(assignment);
     if (execution === undefined) return;

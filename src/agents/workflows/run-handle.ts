@@ -26,7 +26,7 @@ import { accepted } from './journal/refusals.ts';
 import { entriesOf, type ReadPage, readJournal } from './journal-pages.ts';
 import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
-import { noSuchRun, type RunReader } from './run-reader.ts';
+import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
 import { type EndOf, resultOf } from './run-result.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
@@ -159,10 +159,12 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
       if (head.endedAt !== undefined || head.state === 'stuck') {
         return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
       }
-      unserved = head.state === 'waiting' ? (unserved ?? { since: clock.now() }) : undefined;
+      unserved =
+        head.state === 'waiting' && !isQueued({ head, outcome }) ? (unserved ?? { since: clock.now() }) : undefined;
       if (unserved === undefined) return undefined;
       const isLong = clock.now() - unserved.since >= unservedMs;
-      if (isLong || timeoutMs !== undefined) unserved.reason ??= await reader.reasonFor({ head }, { signal: within });
+      if (isLong || timeoutMs !== undefined)
+        unserved.reason ??= await reader.reasonFor({ head, outcome }, { signal: within });
       if (isLong && unserved.reason !== undefined) reader.warn(id, unserved.reason);
       return undefined;
     },

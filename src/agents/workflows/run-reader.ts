@@ -26,6 +26,9 @@ export const noSuchRun = (id: unknown): string =>
   `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
 const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
 
+export const isQueued = ({ head, outcome }: Found): boolean =>
+  head.state === 'waiting' && outcome !== undefined && decoded(outcome) !== head.id;
+
 /** The same warning is not repeated until this many others were logged. */
 const maxWarnings = 100;
 
@@ -55,6 +58,7 @@ export class RunReader {
 
   async list({
     workflow,
+    agent,
     open,
     state,
     limit,
@@ -64,6 +68,7 @@ export class RunReader {
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
+      ...(agent !== undefined && { agent }),
       ...(open !== undefined && { open }),
       details: true,
       state,
@@ -84,10 +89,12 @@ export class RunReader {
     unserved: Map<string, string>,
     options: OrderingOptions | undefined,
   ): Promise<string | undefined> {
-    if (head.state === 'stuck') {
+    // Only the run itself says whether a name like KIND.METHOD is that of a durable method.
+    if (head.state === 'stuck' || (head.state === 'waiting' && head.workflow.includes('.'))) {
       const answer = await this.#client.query({ kind: 'journal.get', id: head.id }, options);
       const now = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
-      return now?.head.state === 'stuck' ? this.reasonFor(now, options) : undefined;
+      if (now?.head.state !== head.state) return undefined;
+      if (now.outcome !== undefined) return this.reasonFor(now, options);
     }
     if (head.state !== 'waiting') return undefined;
     const key = `${head.version} ${head.workflow}`;
@@ -101,6 +108,9 @@ export class RunReader {
 
   /** Returns why a run is waiting or stuck. */
   async reasonFor({ head, outcome }: Found, options: OrderingOptions | undefined): Promise<string | undefined> {
+    if (isQueued({ head, outcome })) return `It is queued behind run '${decoded(outcome)}' of the same agent.`;
+    if (head.state === 'waiting' && outcome !== undefined)
+      return 'Its agent has not woken yet. If this lasts, start a process that defines its kind.';
     if (head.state === 'waiting') return this.#whyUnserved(head, options);
     if (head.state !== 'stuck') return undefined;
     return stuckError(head, decoded(outcome && (await loadIfKept(this.#client, outcome, options)))).message;

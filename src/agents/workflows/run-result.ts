@@ -54,6 +54,10 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     const text = `Run '${id}' cannot continue: ${losses} processes in a row have ended while they worked on ${place}. Fix the ${culprit}, or give it more memory, and resume the run.`;
     return new QuorateError('WORKFLOW_FAILED', text, { id, workflow, state, call, was, losses });
   }
+  if (call === 0) {
+    const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back and resume the run, or cancel it.`;
+    return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
+  }
   const now = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
   const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. Define workflow '${workflow}' as it was, or the new code under another version, and resume the run.`;
   return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, call, was, is });

@@ -6,16 +6,14 @@ import { Semaphore } from '../../base/runtime/semaphore.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Child } from './children.ts';
 import { type Definition, Definitions } from './definitions.ts';
-import { Execution } from './execution.ts';
+import { Execution, type ExecutionParts } from './execution.ts';
 import { flowOver } from './flow.ts';
-import { claimedSchema, type Entry } from './journal/commands.ts';
 import { type ActiveRun, LoadSharing } from './load-sharing.ts';
-import { type Assignment, OwnedRuns } from './owned-runs.ts';
+import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
 import type { RunEnd } from './run-result.ts';
 import { SlowSteps } from './slow-steps.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
@@ -33,11 +31,16 @@ export interface WorkerParts {
   ) => Promise<void>;
 }
 
+/** What differs between the runs of workflows and those of durable methods. */
+type Hosting = Pick<Definition, 'code' | 'slots'> &
+  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'beforeEnd' | 'sendEnd'>;
+
 /** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
 const drainMs = 5_000;
 const leaveMs = 1_000;
 
 export class WorkflowWorker {
+  readonly tools: CoordinationTools;
   readonly #parts: WorkerParts;
   readonly #definitions: Definitions;
   readonly #registration: WorkerRegistration;
@@ -49,6 +52,7 @@ export class WorkflowWorker {
   readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
   #owned: OwnedRuns | undefined;
+  #ofAgents: OwnedRuns | undefined;
   #isLeaving = false;
   /** Settles when the validators have been told of the last change of the definitions. */
   #announced = Promise.resolve();
@@ -56,6 +60,7 @@ export class WorkflowWorker {
   constructor(parts: WorkerParts) {
     const { tools } = parts;
     const stopping = parts.stopping.signal;
+    this.tools = tools;
     this.#parts = parts;
     this.#turns = new Turns(tools.clock);
     this.#slowSteps = new SlowSteps(tools.clock, stopping);
@@ -107,24 +112,29 @@ export class WorkflowWorker {
    * check finds the run.
    */
   claim({ id, workflow, input }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
-    const { self: node } = this.#parts.tools;
     const owned = this.#owned;
     const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
     if (owned === undefined || !isServed) return undefined;
     return (answer, trace) => {
-      const claimed = parseReply(claimedSchema, answer);
-      if (claimed === undefined) return;
+      if (owned === this.#owned) owned.adopt({ id, workflow, input, trace }, answer);
       // The token may be from a registration that has ended.
-      if (owned !== this.#owned) return this.#owned?.look();
-      const [version, token, previous, at, mark] = claimed;
-      const started: Entry = { kind: 'started', at, node, name: trace, value: input };
-      owned.adopt({ id, workflow, version, token, mark }, previous, [started, { kind: 'taken', at, node }]);
+      else if (answer !== undefined) this.#owned?.look();
     };
   }
 
   /** See `Execution.whenEnded`. Returns undefined if this node does not execute the run. */
   endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    return this.#owned?.executions.get(id)?.whenEnded(signal);
+    return this.#find(id)?.whenEnded(signal);
+  }
+
+  #find(id: string): Execution | undefined {
+    return this.#owned?.executions.get(id) ?? this.#ofAgents?.executions.get(id);
+  }
+
+  /** Follows the runs that are assigned to the agents of this node, until it stops. */
+  followAgents(execute: OwnedRunsParts['execute']): OwnedRuns {
+    this.#ofAgents = new OwnedRuns(this.tools, { execute, ofAgents: true });
+    return this.#ofAgents;
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
@@ -136,6 +146,7 @@ export class WorkflowWorker {
       await this.#drain();
     }
     stopping.abort(stopped());
+    this.#ofAgents?.stop();
     this.#registration.end();
     if (this.#registration.hasBegun) {
       // On failure, the lease expires instead.
@@ -181,39 +192,53 @@ export class WorkflowWorker {
   }
 
   #execute(assignment: Assignment): Execution | undefined {
-    const { id, workflow, version, token, mark } = assignment;
-    const { tools, startChild } = this.#parts;
+    const { workflow, version } = assignment;
     if (this.#isLeaving) return undefined;
     const definition = this.#definitions.find(workflow, version);
     if (definition === undefined) {
       void this.#decline(assignment);
       return undefined;
     }
+    const execution = this.executionOf(assignment, this.#owned as OwnedRuns, {
+      code: definition.code,
+      slots: definition.slots,
+      context: this.#context,
+      agreedNow: () => this.#registration.agreedNow(),
+    });
+    this.#activeRuns.set(execution, { execution, definition, version });
+    return execution;
+  }
+
+  executionOf({ id, workflow, version, token, mark }: Assignment, owned: OwnedRuns, hosting: Hosting): Execution {
+    const { tools, startChild } = this.#parts;
+    const { code, slots, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
     const execution: Execution = new Execution({
       tools,
       id,
       workflow,
       token,
-      slots: definition.slots,
+      slots,
       leaseMs,
-      context: this.#context,
+      context,
       mark,
       turns: this.#turns,
       slowSteps: this.#slowSteps,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
       code: (self, input) =>
-        definition.code(
+        code(
           // A replay gives the run a new token, so that what its code writes begins again too.
           flowOver(self, version, () => void this.#handOver(self, tools.self)),
           input as never,
         ),
-      childrenOf: (run) => this.#owned?.executions.get(run)?.children,
+      childrenOf: (run) => this.#find(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
-      onEnded: () => this.#owned?.forget(execution),
+      onEnded: () => owned.forget(execution),
       startChild: (child, signal) => startChild(child, [id, token], signal),
-      agreedNow: () => this.#registration.agreedNow(),
+      agreedNow,
+      onEntry,
+      beforeEnd,
+      sendEnd,
     });
-    this.#activeRuns.set(execution, { execution, definition, version });
     return execution;
   }
 }

@@ -109,6 +109,8 @@ export interface StartRunOptions extends WaitLimits {
 
 export interface ListRunsOptions extends WaitLimits {
   readonly workflow?: string | undefined;
+  /** Lists only the calls of this agent's durable methods. */
+  readonly agent?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
   /** Lists only the runs in this state. It is fast for `waiting`, `paused` and `stuck`, however many others there are. */
@@ -224,7 +226,7 @@ export interface WorkflowStatus {
   /** Undefined until a node has taken the run. */
   readonly version: number | undefined;
   /**
-   * - `waiting`: no live node defines this workflow in this version.
+   * - `waiting`: no live node defines this workflow in this version. The call of a durable method waits for its turn.
    * - `stuck`: the code does not match the journal, 16 processes in a row exited during one step, or there is no room
    *   for a result. `result` reports which. Fix the cause, and call `resume`.
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.

@@ -54,6 +54,8 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     delete: async () => refuse('delete')(),
     move: async () => refuse('move')(),
     deleteAll: async () => refuse('deleteAll')(),
+    inspect: async () => refuse('inspect')(),
+    kinds: async () => [],
     all: refuse('all'),
     saved: refuse('saved'),
     get: refuse('get'),

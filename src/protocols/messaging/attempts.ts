@@ -14,6 +14,7 @@ import { admit, fallbacksOf, tryFallbacks } from './admission.ts';
 import type { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';
+import { isBindingKey } from './durable-calls.ts';
 import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
 import type { ReplicaCriteria } from './managed-agents.ts';
@@ -97,7 +98,7 @@ export class Attempts {
 
   call<Reply>(request: Request): Promise<Reply> {
     const { target, options } = request;
-    const byDefault = typeof target === 'string' && options?.idempotencyKey === undefined ? 0 : 1;
+    const byDefault = typeof target === 'string' && !isBindingKey(options?.idempotencyKey) ? 0 : 1;
     const retries = options?.retries ?? byDefault;
     const send: Send<Reply> = (outgoing, end) =>
       new Promise((resolve, reject) => {
@@ -208,7 +209,7 @@ export class Attempts {
           agent = undefined;
           continue;
         }
-        const hasKey = options?.idempotencyKey !== undefined;
+        const hasKey = isBindingKey(options?.idempotencyKey);
         if (attempt >= retries || !invitesRetry(error, hasKey) || !host.budget.take()) throw lastError;
         host.onRetry();
         if (mayMove) {

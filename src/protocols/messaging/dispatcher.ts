@@ -12,6 +12,7 @@ import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
+import { answerDurably, type DurableRuns, durableNameIn, isBindingKey } from './durable-calls.ts';
 import type { AgentQueue, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
 import type { InputSchemas, LocalHandlers, Messaging } from './messaging.ts';
@@ -54,6 +55,9 @@ export class Dispatcher implements RunHost {
   readonly counters: DispatcherCounters = { invocations: 0, failures: 0, refused: 0 };
   readonly queues: AgentQueues;
   confirm: Confirm | undefined;
+  durable: DurableRuns | undefined;
+  /** Called when a handler of an agent of a kind has thrown. */
+  onAgentThrew: ((agent: AgentId, method: string, thrown: unknown) => void) | undefined;
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
   readonly #keyed: KeyedRuns;
@@ -101,23 +105,25 @@ export class Dispatcher implements RunHost {
    * network. Otherwise it runs in a microtask, so that a local handler never runs on its caller's stack.
    */
   submit(invocation: Invocation, direct: boolean): void {
-    if (invocation.idempotencyKey !== undefined && this.#keyed.take(invocation, direct)) return;
+    const handler = this.#handlers.get(invocation.agent);
+    const method = handler && findMethod(handler, invocation.method);
+    const durable = handler && durableNameIn(handler, invocation.method, method);
+    if (durable === undefined && isBindingKey(invocation.idempotencyKey) && this.#keyed.take(invocation, direct))
+      return;
     if (this.#draining && !invocation.nested) {
       this.#refuse(invocation, rejected(invocation.agent, 'draining'));
       return;
     }
-    const handler = this.#handlers.get(invocation.agent);
     if (handler === undefined) {
       this.#refuse(invocation, rejected(invocation.agent, 'no-such-agent'));
       return;
     }
-    const method = findMethod(handler, invocation.method);
-    if (method === undefined) {
+    if (method === undefined && durable === undefined) {
       this.#refuse(invocation, noSuchMethod(invocation.agent, invocation.method));
       return;
     }
     const schemas = this.#handlers.schemas(invocation.agent);
-    if (schemas !== undefined && !this.#check(invocation, schemas)) return;
+    if (schemas !== undefined && !this.#check(invocation, durable ?? invocation.method, schemas)) return;
     invocation.handler = handler;
     invocation.run = method;
     const queue = this.queues.of(invocation.agent);
@@ -125,6 +131,29 @@ export class Dispatcher implements RunHost {
       this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
       return;
     }
+    if (durable !== undefined && queue.isOfKind) void this.context.run(this.#runDurably, this, invocation, durable);
+    else this.#offer(queue, invocation, direct);
+  }
+
+  async #runDurably(invocation: Invocation, method: string): Promise<void> {
+    const { callerAgent } = invocation;
+    invocation.arm();
+    try {
+      for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
+        if (!(await check) || invocation.answered) return;
+      }
+      this.counters.invocations += 1;
+      const confirmed = invocation.callerAgent === undefined ? callerAgent : undefined;
+      await answerDurably(this.durable as DurableRuns, invocation, method, confirmed);
+    } catch (error) {
+      this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
+    } finally {
+      invocation.disarm();
+      invocation.end();
+    }
+  }
+
+  #offer(queue: AgentQueue, invocation: Invocation, direct: boolean): void {
     invocation.queue = queue;
     switch (queue.mailbox.offer(invocation)) {
       case 'full':
@@ -143,8 +172,8 @@ export class Dispatcher implements RunHost {
   }
 
   /** Validates the message against the agent's schema. Returns false if the message was rejected. */
-  #check(invocation: Invocation, { methods, input }: InputSchemas): boolean {
-    const schema = methods?.get(invocation.method) ?? input;
+  #check(invocation: Invocation, method: string, { methods, input }: InputSchemas): boolean {
+    const schema = methods?.get(method) ?? input;
     if (schema === undefined) return true;
     try {
       const result = schema['~standard'].validate(invocation.message);
@@ -179,6 +208,13 @@ export class Dispatcher implements RunHost {
       invocation.expectsReply = false;
       if (!isWanted) invocation.reply(undefined);
       return isWanted;
+    });
+  }
+
+  #awaitCommit(invocation: Invocation): Promise<boolean> | undefined {
+    return this.durable?.committing(invocation.agent)?.then((isHere) => {
+      if (!isHere) this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
+      return isHere;
     });
   }
 
@@ -237,7 +273,8 @@ export class Dispatcher implements RunHost {
   }
 
   /** Call it when a handler or its stream of replies has thrown, before its slot is freed. */
-  threw({ agent, method, onThrow }: Invocation, thrown: unknown): void {
+  threw({ agent, method, onThrow, queue }: Invocation, thrown: unknown): void {
+    if (queue?.isOfKind) this.onAgentThrew?.(agent, method, thrown);
     this.#options.onThrown?.(thrown, `The handler of ${method === '' ? agent : `${agent}.${method}`}`);
     for (const listener of onThrow ?? []) listener();
   }
@@ -280,7 +317,7 @@ export class Dispatcher implements RunHost {
   };
 
   #run(queue: AgentQueue, invocation: Invocation): void {
-    const check = this.#nextCheck(invocation);
+    const check = this.#nextCheck(invocation) ?? (queue.isOfKind ? this.#awaitCommit(invocation) : undefined);
     if (check !== undefined) {
       void this.#runWhenChecked(queue, invocation, check);
       return;

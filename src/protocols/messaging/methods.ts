@@ -32,11 +32,28 @@ function methodsOfClass(prototype: object | null): ReadonlySet<string> {
   return names;
 }
 
+/** A durable method has its code under this key, which all copies of this library share. */
+export const durableCode: unique symbol = Symbol.for('quorate.durable');
+
+type Code = (...given: unknown[]) => unknown;
+export const durableCodeOf = (method: unknown): Code | undefined =>
+  typeof method === 'function' ? (method as { [durableCode]?: Code })[durableCode] : undefined;
+
+/** An instance of a class has its durable methods in fields. */
+const isDurableField = (handler: object, name: string): boolean =>
+  isPublic(name) && durableCodeOf(Object.getOwnPropertyDescriptor(handler, name)?.value) !== undefined;
+
+export const hasDurableMethods = (handler: unknown): boolean =>
+  typeof handler === 'object' && handler !== null && Object.keys(handler).some((name) => isDurableField(handler, name));
+
 /** Returns the callable method names of a handler object. */
 export function methodNames(handler: object): string[] {
   return isPlainObject(handler)
     ? Object.keys(handler).filter((name) => isPublic(name) && typeof handler[name] === 'function')
-    : [...methodsOfClass(Object.getPrototypeOf(handler))];
+    : [
+        ...methodsOfClass(Object.getPrototypeOf(handler)),
+        ...Object.keys(handler).filter((name) => isDurableField(handler, name)),
+      ];
 }
 
 /** Returns the function for a method. A function handler receives all methods, and finds the name in its context. */
@@ -46,7 +63,7 @@ export function findMethod(handler: AgentHandler, name: string): MethodHandler |
   const isMethod =
     handler.constructor === Object || isPlainObject(handler)
       ? isPublic(name) && Object.hasOwn(handler, name)
-      : methodsOfClass(Object.getPrototypeOf(handler)).has(name);
+      : methodsOfClass(Object.getPrototypeOf(handler)).has(name) || isDurableField(handler, name);
   const found = isMethod ? (handler as Record<string, unknown>)[name] : undefined;
   return typeof found === 'function' ? (found as MethodHandler) : undefined;
 }

@@ -63,6 +63,8 @@ export interface RefTarget {
   call<Reply>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply>;
   cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void>;
   stream<Item>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item>;
+  /** Returns further members for a proxied method. */
+  membersOf?(method: string): object;
 }
 
 export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria): AgentRef<Api> {
@@ -89,7 +91,7 @@ function refMethod(messaging: RefTarget, target: AgentId | Criteria, method: str
     ({ ...options, method, signal: options?.signal }) as Options;
   const call = (message: unknown, options?: CallOptions): Promise<unknown> =>
     messaging.call(target, message, named(options));
-  return Object.assign(call, {
+  return Object.assign(call, messaging.membersOf?.(method), {
     cast: (message: unknown, options?: CastOptions) => messaging.cast(target, message, named(options)),
     stream: (message: unknown, options?: StreamOptions) => messaging.stream(target, message, named(options)),
   });

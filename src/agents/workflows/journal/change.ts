@@ -16,6 +16,8 @@ export class Change {
   readonly workers: Workers;
   /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
   readonly deferred = new Set<Run>();
+  /** The agents whose next run may be able to go on. See `agent-runs.ts`. */
+  readonly agents = new Set<string>();
 
   constructor(context: RowContext) {
     this.context = context;

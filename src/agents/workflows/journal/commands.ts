@@ -21,6 +21,8 @@ const maxBatchEntries = 128;
 export const maxWaitsShown = 16;
 /** The most events that a run can pass on unread when it continues as new. */
 export const maxUnread = 128;
+/** The most children that a parked run can wait for. */
+export const maxAwaited = 32;
 /** The retention that never ends. */
 export const forEver = Number.MAX_SAFE_INTEGER;
 
@@ -51,7 +53,15 @@ const written = v.variant('kind', [
   v.strictObject({ kind: v.literal('retrying'), call, name: label, tries: whole(), value }),
   v.strictObject({ kind: v.literal('idle'), value: none }),
   /** The owner hands the run over: to the node `to` if that serves it, and else preferably to any other. */
-  v.strictObject({ kind: v.literal('left'), to: v.optional(node), value: none }),
+  v.strictObject({
+    kind: v.literal('left'),
+    to: v.optional(node),
+    value: none,
+    /** With a journal of this `length`, the run of an agent only waits: for signals, this agreed time and these runs. */
+    parks: v.optional(
+      v.strictObject({ length: whole(), until: whole(), children: v.pipe(v.array(name), v.maxLength(maxAwaited)) }),
+    ),
+  }),
   /**
    * The id goes on as a fresh run with this input. That gets the events in the `done` entries at the indexes `unread`,
    * and then the buffered ones.
@@ -87,14 +97,18 @@ export type Control = (typeof controls)[number];
 /** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
 const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
 
+const appendCommand = v.strictObject({
+  kind: v.literal('journal.append'),
+  id: name,
+  token: whole(1),
+  entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
+  /** It comes with a save of the run's agent, so it is refused if the run is being undone. */
+  commits: flag,
+});
+
 /** The most frequent come first, because they are tried in order. */
 export const journalCommands = v.variant('kind', [
-  v.strictObject({
-    kind: v.literal('journal.append'),
-    id: name,
-    token: whole(1),
-    entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
-  }),
+  appendCommand,
   v.strictObject({
     kind: v.literal('journal.start'),
     id: name,
@@ -109,6 +123,8 @@ export const journalCommands = v.variant('kind', [
     undoable: flag,
     /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
     claim: flag,
+    /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
+    agent: v.optional(v.strictTuple([name, whole(1), whole(1)])),
   }),
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({
@@ -148,6 +164,10 @@ export const journalCommands = v.variant('kind', [
     value,
   }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
+  /** The record of this agent has changed hands. `how` is what has become of its former holder. */
+  v.strictObject({ kind: v.literal('journal.follow'), agent: name, how: v.picklist(['lost', 'left']) }),
+  /** Deletes all runs of an agent. */
+  v.strictObject({ kind: v.literal('journal.drop'), agent: name }),
 ]);
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
@@ -171,10 +191,18 @@ export const journalQueries = v.variant('kind', [
   /** The question of the wait with this id, if the run still has it. */
   v.strictObject({ kind: v.literal('journal.question'), id: name, wait: name }),
   /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
-  v.strictObject({ kind: v.literal('journal.owned'), node, after: v.optional(whole()), known: v.optional(whole()) }),
+  v.strictObject({
+    kind: v.literal('journal.owned'),
+    node,
+    after: v.optional(whole()),
+    known: v.optional(whole()),
+    /** Lists the runs of its agents, and not those of its workflows. */
+    agent: flag,
+  }),
   v.strictObject({
     kind: v.literal('journal.list'),
     workflow: v.optional(name),
+    agent: v.optional(name),
     open: v.optional(v.boolean()),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
@@ -285,7 +313,10 @@ export const headSchema = v.strictObject({
 });
 export type Head = v.InferOutput<typeof headSchema>;
 
-/** `outcome` is the result of an ended run, or the reason why the run is stuck. */
+/**
+ * `outcome` is the result of an ended run, or the reason why the run is stuck. For a durable method that is `waiting`,
+ * it is the id of its agent's first open run.
+ */
 export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
 /** `next` is the cursor for the next page. With `details`, `from` is the index of the first entry. */
 export const entriesSchema = v.strictObject({
@@ -302,7 +333,7 @@ export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, number of entries, entries, mark]. */
+  /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record]. */
   runs: v.array(
     v.tuple([
       v.string(),
@@ -312,6 +343,7 @@ export const ownedSchema = v.strictObject({
       integer,
       v.optional(v.array(entryRow.schema)),
       v.optional(integer),
+      v.optional(v.tuple([v.string(), integer])),
     ]),
   ),
   next: v.optional(integer),
@@ -322,6 +354,8 @@ export const claimedSchema = v.optional(v.strictTuple([integer, integer, integer
 /** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 
+/** Returns the name under which a node owns the runs of its agents. They do not depend on its lease as a worker. */
+export const asHost = (node: string): string => `${node}/agents`;
 /** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */

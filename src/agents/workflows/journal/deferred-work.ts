@@ -3,9 +3,11 @@
  * deleting the rest once it is forgotten. A change does a portion, and leaves the remainder to a deadline. The head says
  * what is left to do, and commands and queries go by the head, so they never see rows that only wait to be deleted.
  */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { tellOwner } from './agent-runs.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { nodeTopic, runTopic } from './commands.ts';
+import { runTopic } from './commands.ts';
 import { add, entryAt } from './entries.ts';
 import { assign } from './owners.ts';
 import { expire } from './retention.ts';
@@ -25,7 +27,7 @@ export function cancel(change: Change, run: Run, node: NodeId): void {
   add(change.rows, run, { kind: 'cancel', at: change.time, node });
   cancelChildren(change, run);
   if (run.owner === undefined) assign(change, run);
-  else change.context.emit(nodeTopic(run.owner), run.id);
+  else tellOwner(change, run);
   change.context.emit(runTopic(run.id), true);
 }
 
@@ -55,7 +57,9 @@ export function doDeferredWork(change: Change): void {
 function copySome(change: Change, run: Run, budget: Budget): boolean {
   if (run.copying === undefined) return true;
   const { rows, runs, time } = change;
-  const source = runs.get(run.source as number) as Run;
+  const source = runs.get(run.source as number);
+  // Their agent was deleted, so this run is about to go too.
+  if (source === undefined || source.isForgotten) return true;
   for (; run.copying < source.length && run.settled < run.reused; run.copying += 1) {
     if (budget.left <= 0) return false;
     budget.left -= copyCost;

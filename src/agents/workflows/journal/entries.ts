@@ -119,3 +119,11 @@ export function entryAt(rows: RowReader, { number, starter }: Run, index: number
   const value = typeof stored === 'number' ? rows.get(results, [number, part.result, index]) : stored;
   return { kind, at, node, name, call, value, tries };
 }
+
+/** Changes of owner are recorded until a run has this many entries besides those of its calls. */
+const maxOtherEntries = 40_000;
+
+/** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */
+export function addMove(rows: Rows, run: Run, entry: WholeEntry): void {
+  if (run.length - run.notes - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
+}

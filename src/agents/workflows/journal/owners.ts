@@ -1,16 +1,15 @@
 /** Who owns a run: assigning it, taking it away, and ending it. */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { unpark } from './agent-runs.ts';
 import type { Change } from './change.ts';
-import { nodeTopic, runTopic, type WholeEntry } from './commands.ts';
-import { add, entryAt } from './entries.ts';
+import { nodeTopic, runTopic } from './commands.ts';
+import { add, addMove, entryAt } from './entries.ts';
 import { keep } from './retention.ts';
-import { mayReopen, type Run } from './run.ts';
+import { mayReopen, ownerKeyOf, type Run } from './run.ts';
 import { children, part } from './tables.ts';
 import { watchTimeouts } from './timeouts.ts';
 import type { Wishes } from './workers.ts';
-
-/** Changes of owner are recorded until a run has this many entries besides those of its calls. */
-const maxOtherEntries = 40_000;
 
 /** How a node has lost a run. */
 export type Loss = 'lost' | 'left';
@@ -18,6 +17,11 @@ export type Loss = 'lost' | 'left';
 /** Gives an ownerless run to a node that serves it, if there is one. */
 export function assign(change: Change, run: Run, wishes: Wishes = {}): void {
   if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined) return;
+  if (run.agent === undefined) assignToWorker(change, run, wishes);
+  else unpark(change, run);
+}
+
+function assignToWorker(change: Change, run: Run, wishes: Wishes): void {
   const { workers } = change;
   // Once a node may have begun a step, the keys must stay as they are.
   const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, wishes) : undefined;
@@ -33,7 +37,7 @@ export function assign(change: Change, run: Run, wishes: Wishes = {}): void {
   run.keepMs = keepMs;
   run.token = context.nextToken();
   worker.latest = run.token;
-  addMove(change, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
+  addMove(change.rows, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
   if (worker.node === wishes.claimant) return; // The run is new, so nobody watches it yet.
   context.emit(nodeTopic(worker.node), run.id);
   context.emit(runTopic(run.id), true);
@@ -53,21 +57,27 @@ function endsUnbegun(change: Change, run: Run): boolean {
 export function handOver(change: Change, run: Run, how: Loss = 'lost', to?: NodeId): void {
   const { owner } = run;
   if (owner === undefined) return;
+  const topic = nodeTopic(ownerKeyOf(run));
   lose(change, run, how);
   assign(change, run, { last: owner, to });
-  change.context.emit(nodeTopic(owner), run.id);
+  change.context.emit(topic, run.id);
   if (run.owner === undefined) change.context.emit(runTopic(run.id), true);
 }
 
 /** Removes the owner of a run, and records that. */
 export function lose(change: Change, run: Run, kind: Loss): void {
   const name = run.taken === undefined ? undefined : entryAt(change.rows, run, run.taken).name;
-  addMove(change, run, { kind, at: change.time, node: run.owner as NodeId, name });
+  addMove(change.rows, run, { kind, at: change.time, node: run.owner as NodeId, name });
   release(change, run);
 }
 
 /** Removes the owner of a run. */
-export function release({ rows, workers }: Change, run: Run): void {
+export function release({ rows, workers, agents }: Change, run: Run): void {
+  if (run.agent !== undefined) {
+    run.owner = undefined;
+    agents.add(run.agent);
+    return;
+  }
   const worker = run.owner === undefined ? undefined : workers.get(run.owner);
   if (worker !== undefined && run.token > worker.floor) worker.load -= 1;
   run.owner = undefined;
@@ -79,13 +89,10 @@ export function release({ rows, workers }: Change, run: Run): void {
 /** Completes the `ended` entry of a run. */
 export function end(change: Change, run: Run): void {
   release(change, run);
+  unpark(change, run);
+  if (run.parent !== undefined) unpark(change, change.runs.get(run.parent));
   if (!mayReopen(run)) run.waiting = 0;
   watchTimeouts(change, run);
   keep(change, run);
   change.deferred.add(run);
-}
-
-/** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */
-function addMove({ rows }: Change, run: Run, entry: WholeEntry): void {
-  if (run.length - run.notes - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
 }

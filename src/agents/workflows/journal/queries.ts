@@ -1,15 +1,26 @@
 /** The answers to the journal's queries. Each reads a bounded number of rows, and fits into a reply. */
+
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
-import { type Head, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
+import { runsOfAgent } from '../../states/holds.ts';
+import { firstOpenOf, isDropped } from './agent-runs.ts';
+import {
+  asHost,
+  type Head,
+  isLargeValue,
+  isNote,
+  type JournalQuery,
+  maxWaitsShown,
+  type WholeEntry,
+} from './commands.ts';
 import { entryAt, isResult, isShort } from './entries.ts';
 import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
 import { findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
-import { byWorkflow, entries, halted, offers, open, owned, part, results, runRows, waits } from './tables.ts';
+import { byWorkflow, entries, halted, offers, open, owned, part, queued, results, runRows, waits } from './tables.ts';
 import { readWorker } from './workers.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
@@ -28,7 +39,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
-  if (run === undefined) return refused('NOT_FOUND', { id: query.id });
+  if (run === undefined || isDropped(rows, run)) return refused('NOT_FOUND', { id: query.id });
   if (query.kind === 'journal.question') {
     const index = indexIn(query.wait) ?? run.length;
     return done(
@@ -40,8 +51,13 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
     return token < run.number ? refused('STALE_TOKEN', { id, token }) : done(pageOfEntries(rows, run, query));
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
-  const outcome = last === undefined ? undefined : entryAt(rows, run, last).value;
+  const outcome = last === undefined ? firstInQueue(rows, run) : entryAt(rows, run, last).value;
   return done({ head: headOf(rows, run, query.details), ...(outcome !== undefined && { outcome }) });
+}
+
+function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
+  const first = run.agent !== undefined && stateOf(run) === 'waiting' ? firstOpenOf(rows, run.agent) : undefined;
+  return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
 function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
@@ -111,8 +127,8 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   let [room, rowsLeft] = [maxPageBytes, maxPageRows];
   let next: number | undefined;
   let visited: number | undefined;
-  for (const [number, run] of candidates(rows, query)) {
-    const isWanted = run !== undefined && matches(run, query);
+  for (const [number, run] of query.agent === undefined ? candidates(rows, query) : runsOf(rows, query.agent, query)) {
+    const isWanted = run !== undefined && matches(run, query) && !isDropped(rows, run);
     if (rowsLeft <= 0) return { runs, next: visited };
     if (isWanted && (room <= 0 || runs.length === maxPageRuns)) return { runs, next };
     visited = number;
@@ -127,8 +143,16 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   return { runs, next: undefined };
 }
 
-const matches = (run: Run, { open: isOpen, state }: Listing): boolean =>
-  !run.isForgotten && isOpen !== (run.ended !== undefined) && (state === undefined || state === stateOf(run));
+const matches = (run: Run, { open: isOpen, state, workflow = run.workflow }: Listing): boolean =>
+  !run.isForgotten &&
+  workflow === run.workflow &&
+  isOpen !== (run.ended !== undefined) &&
+  (state === undefined || state === stateOf(run));
+
+const runsOf = (rows: RowReader, agent: string, { open: isOpen, after = Number.MAX_SAFE_INTEGER }: Listing) =>
+  rows
+    .range(isOpen ? queued : runsOfAgent, [agent], { after: [agent, after], reverse: true })
+    .map(([[, number]]) => [number, readRun(rows, number)] as const);
 
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
@@ -157,15 +181,15 @@ function* candidates(rows: RowReader, query: Listing): Generator<readonly [numbe
 
 function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.owned' }): Value {
   const { node, after = 0, known = Number.POSITIVE_INFINITY } = query;
-  const floor = readWorker(rows, node)?.floor;
+  const [owner, floor] = query.agent ? [asHost(node), 0] : [node, readWorker(rows, node)?.floor];
   if (floor === undefined) return { runs: [], next: undefined };
   const runs: Value[] = [];
   let room = maxPageBytes;
-  for (const [[, token], number] of rows.range(owned, [node], { after: [node, Math.max(after, floor)] })) {
+  for (const [[, token], number] of rows.range(owned, [owner], { after: [owner, Math.max(after, floor)] })) {
     const run = readRun(rows, number) as Run;
     const { id, workflow, version, length, isMarked } = run;
     const listed: Value[] = [id, workflow, version, token, length];
-    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow);
+    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow + (run.agent ?? ''));
     // It is started and taken.
     if (token > known && length === 2) {
       const first = [0, 1]
@@ -176,6 +200,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     }
     // Only nodes that take large runs own such a run.
     if (isMarked) listed.splice(5, 1, listed[5], number);
+    if (run.agent !== undefined) listed.push([run.agent, run.hold]);
     runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }

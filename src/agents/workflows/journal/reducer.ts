@@ -12,6 +12,7 @@
  * - A run that is being undone, or was undone, has cancelled its children, or a deadline is due that goes on with that.
  * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
  */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type {
@@ -23,6 +24,8 @@ import type {
 } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { isStoredValue } from '../../../protocols/coordination/machine/shapes.ts';
+import { droppedPrefix, dropRuns, dropSomeRuns, followRecord } from './agent-changes.ts';
+import { advance, hasLostRecord, isDropped, park, parkedPrefix, tellOwner, unpark } from './agent-runs.ts';
 import { approve } from './approvals.ts';
 import { attend, dismiss, onTimer } from './attendance.ts';
 import { Change } from './change.ts';
@@ -33,21 +36,20 @@ import {
   type JournalQuery,
   journalCommands,
   journalQueries,
-  nodeTopic,
   runTopic,
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { add, isStale } from './entries.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
-import { assign, end, handOver, release } from './owners.ts';
+import { assign, end, handOver, lose, release } from './owners.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, isAwaited, unschedule } from './retention.ts';
 import type { Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
-import { continueAsNew, invalidateSources, rerun, start } from './starts.ts';
+import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
 import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -104,23 +106,33 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     });
   }
 
-  /** The key of a deadline is a number for a run, and text for a node or for the waits of a run. */
+  /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */
   expire({ key, kind }: RowDeadline, context: RowContext): void {
     changing(context, (change) => {
-      if (typeof key === 'string' && !key.startsWith(timeoutPrefix)) return onTimer(change, key);
-      const run = change.runs.get(typeof key === 'string' ? Number(key.slice(timeoutPrefix.length)) : key);
+      if (typeof key === 'string') return onNamedTimer(change, key);
+      const run = change.runs.get(key);
       if (run === undefined) return;
-      if (typeof key === 'string') timeOut(change, run);
-      else if (kind === 'timer') change.deferred.add(run);
+      if (kind === 'timer') change.deferred.add(run);
       else expire(change, run);
     });
   }
+}
+
+function onNamedTimer(change: Change, key: string): void {
+  const subject = key.slice(key.indexOf(' ') + 1);
+  if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
+  else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
+  else if (key.startsWith(timeoutPrefix)) {
+    const run = change.runs.get(Number(subject));
+    if (run !== undefined) timeOut(change, run);
+  } else onTimer(change, key);
 }
 
 export function changing<T>(context: RowContext, act: (change: Change) => T): T {
   const change = new Change(context);
   const result = act(change);
   doDeferredWork(change);
+  for (const agent of change.agents) advance(change, agent);
   change.save();
   return result;
 }
@@ -132,16 +144,31 @@ function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] 
 }
 
 function perform(change: Change, node: NodeId, command: JournalCommand): Answer {
-  if (command.kind === 'journal.start') return start(change, node, command);
-  if (command.kind === 'journal.attend') return attend(change, node, command);
-  if (command.kind === 'journal.share') return done(share(change.rows, node, command));
-  if (command.kind === 'journal.leave') {
-    dismiss(change, node, 'left');
-    return done();
+  switch (command.kind) {
+    case 'journal.start':
+      return command.agent ? startCall(change, node, command, command.agent) : start(change, node, command);
+    case 'journal.attend':
+      return attend(change, node, command);
+    case 'journal.share':
+      return done(share(change.rows, node, command));
+    case 'journal.leave':
+      dismiss(change, node, 'left');
+      return done();
+    case 'journal.follow':
+      followRecord(change, command.agent, command.how);
+      return done();
+    case 'journal.drop':
+      dropRuns(change, command.agent);
+      return done();
+    default:
+      return performOnRun(change, node, command);
   }
+}
+
+function performOnRun(change: Change, node: NodeId, command: Command<'append' | 'delete' | 'rerun' | 'tell'>): Answer {
   const { id } = command;
   const run = change.runs.find(id);
-  if (run === undefined) return refused('NOT_FOUND', { id });
+  if (run === undefined || isDropped(change.rows, run)) return refused('NOT_FOUND', { id });
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
   if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
@@ -153,26 +180,37 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
     : applyControl(change, node, run, what);
 }
 
-function append(change: Change, node: NodeId, run: Run, { id, token, entries }: Command<'append'>): Answer {
-  if (run.owner !== node || run.token !== token) return refused('STALE_TOKEN', { id, token, highest: run.token });
+function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
   const { rows, context, time } = change;
+  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
+  if (commits && (!isOwner || run.undoing !== undefined)) return refused('CONFLICT', { id });
+  if (!isOwner) return refused('STALE_TOKEN', { id, token, highest: run.token });
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
-    if (isStale(rows, run, entry)) continue;
-    if (entry.kind === 'refused') refuse(change, node, run, entry);
-    else if (entry.kind === 'left') handOver(change, run, 'left', entry.to);
-    else if (entry.kind === 'continued') continueAsNew(change, run, entry);
-    else add(rows, run, entryOf(entry, time, node));
-    if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
-    else if (entry.kind === 'failing') cancelChildren(change, run);
-    else if (entry.kind === 'ended') end(change, run);
-    else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
+    if (!isStale(rows, run, entry)) appendOne(change, node, run, entry);
   }
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   doDeferredWork(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   return done([from, run.length, time]);
+}
+
+function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
+  if (entry.kind === 'refused') refuse(change, node, run, entry);
+  else if (entry.kind === 'left') leave(change, run, entry);
+  else if (entry.kind === 'continued') continueAsNew(change, run, entry);
+  else add(change.rows, run, entryOf(entry, change.time, node));
+  if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
+  else if (entry.kind === 'failing') cancelChildren(change, run);
+  else if (entry.kind === 'ended') end(change, run);
+  else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
+}
+
+function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left' }): void {
+  if (parks !== undefined && run.agent !== undefined) park(change, run, parks);
+  if (run.parkedUntil === undefined) handOver(change, run, 'left', to);
+  else lose(change, run, 'left');
 }
 
 function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind: 'refused' }): void {
@@ -196,7 +234,8 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
     if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
     buffer(rows, run, sent);
   }
-  if (makesLarge(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
+  const worker = run.agent === undefined ? run.owner : undefined;
+  if (makesLarge(value) && worker !== undefined && !takesLarge(workers.get(worker))) handOver(change, run);
   return announce(change, run);
 }
 
@@ -231,9 +270,9 @@ function undo(change: Change, node: NodeId, run: Run): Answer {
   return done();
 }
 
-function announce({ context }: Change, { id, owner }: Run): Answer {
-  if (owner !== undefined) context.emit(nodeTopic(owner), id);
-  context.emit(runTopic(id), true);
+function announce(change: Change, run: Run): Answer {
+  tellOwner(change, run);
+  change.context.emit(runTopic(run.id), true);
   return done();
 }
 

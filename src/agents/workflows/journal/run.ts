@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Payer, RowReader } from '../../../protocols/coordination/machine/rows.ts';
-import type { Head } from './commands.ts';
+import { asHost, type Head } from './commands.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {
@@ -92,6 +92,10 @@ export interface Run {
   hasDiverged: boolean;
   /** When its waits are next checked for timeouts. */
   timeoutAt: number | undefined;
+  /** For a durable method (`agent-runs.ts`): its agent, and the token of the record that its latest owner held. */
+  agent: string | undefined;
+  hold: number | undefined;
+  parkedUntil: number | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -142,6 +146,9 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   copiers: 0,
   hasDiverged: false,
   timeoutAt: undefined,
+  agent: undefined,
+  hold: undefined,
+  parkedUntil: undefined,
 });
 
 // Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
@@ -154,7 +161,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing, run.undoneBy, run.cancelledUpTo,
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
-  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt,
+  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -180,7 +187,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
   firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
-  timeoutAt: at[45],
+  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -195,11 +202,11 @@ export function findRun(rows: RowReader, id: string): Run | undefined {
   return number === undefined ? undefined : readRun(rows, number);
 }
 
-export function stateOf({ ended, refusal, isPaused, undoing, owner }: Run): Head['state'] {
+export function stateOf({ ended, refusal, isPaused, undoing, owner, parkedUntil }: Run): Head['state'] {
   if (ended !== undefined) return ended;
   if (refusal !== undefined) return 'stuck';
   if (isPaused) return 'paused';
-  if (owner === undefined) return 'waiting';
+  if (owner === undefined && parkedUntil === undefined) return 'waiting';
   return undoing === undefined ? 'running' : 'undoing';
 }
 
@@ -218,3 +225,6 @@ export const mayReopen = (run: Run): boolean => run.isUndoable && run.ended === 
 
 /** Returns the payer of a row of this run that `node` caused. */
 export const payerOf = (run: Run, node: string = run.starter): Payer => ({ node: node as NodeId, name: run.workflow });
+
+/** Returns the name under which the owner of a run finds it. */
+export const ownerKeyOf = ({ owner, agent }: Run): string => (agent === undefined ? `${owner}` : asHost(`${owner}`));

@@ -1,8 +1,10 @@
 /** The runs that one command or deadline touches. Each head is read once and written once, with its indexes. */
+
 import type { Value } from '../../../base/value.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { isHalted, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
-import { byWorkflow, free, halted, heads, numbers, open, owned, part } from './tables.ts';
+import { runsOfAgent } from '../../states/holds.ts';
+import { isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
+import { byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
 
 /** The indexes in which a head appears. */
 interface IndexKeys {
@@ -24,8 +26,8 @@ function indexKeysOf(run: Run): IndexKeys {
     isKnown: !isForgotten,
     isOpen: ended === undefined,
     halted: isHalted(state) ? [state, number] : undefined,
-    owned: owner === undefined ? undefined : [owner, token],
-    free: isFree ? [workflow, Number(isLarge), version, number] : undefined,
+    owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
+    free: isFree && run.agent === undefined ? [workflow, Number(isLarge), version, number] : undefined,
   };
 }
 
@@ -87,6 +89,16 @@ export class Runs {
     }
   }
 
+  #indexByAgent(run: Run, agent: string, before: IndexKeys, now: IndexKeys): void {
+    for (const [index, has] of [
+      [runsOfAgent, 'isKnown'],
+      [queued, 'isOpen'],
+    ] as const) {
+      if (now[has] && !before[has]) this.#rows.put(index, [agent, run.number], true, payerOf(run));
+      else if (before[has] && !now[has]) this.#rows.delete(index, [agent, run.number]);
+    }
+  }
+
   #index(run: Run, before: IndexKeys, now: IndexKeys): void {
     const rows = this.#rows;
     const { number, id, workflow } = run;
@@ -100,6 +112,7 @@ export class Runs {
     }
     if (now.isOpen && !before.isOpen) rows.put(open, [number], workflow, payer);
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
+    if (run.agent !== undefined) this.#indexByAgent(run, run.agent, before, now);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

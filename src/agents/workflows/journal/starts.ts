@@ -1,7 +1,11 @@
 /** The three ways in which a run begins: it is started, it continues another as new, or it repeats another. */
+
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
+import { holderToken } from '../../states/holds.ts';
+import { dropRun } from './agent-changes.ts';
+import { advance, isDropped, tellOwner } from './agent-runs.ts';
 import type { Change } from './change.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
@@ -40,7 +44,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   const known = runs.find(id);
   const isSuperseded = known !== undefined && parent !== undefined && supersedes(change, parent, known);
   if (known !== undefined && !isSuperseded) {
-    if (known.workflow !== workflow || !beganWith(change, known, input)) {
+    if (known.workflow !== workflow || known.agent !== undefined || !beganWith(change, known, input)) {
       return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
     }
     const isOwn = parent !== undefined && known.parent === parent.number;
@@ -68,6 +72,36 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
   return done([run.version, run.token, previous, time, run.isMarked ? run.number : undefined]);
+}
+
+/** Queues the call of a durable method. Only the holder of the agent's record can, so none outlives a deletion. */
+export function startCall(
+  change: Change,
+  node: NodeId,
+  { id, workflow, input, trace }: JournalCommand & { kind: 'journal.start' },
+  [agent, token, version]: readonly [string, number, number],
+): Answer {
+  const { rows, runs, time } = change;
+  const known = runs.find(id);
+  if (known !== undefined && !isDropped(change.rows, known)) {
+    const isSame = known.agent === agent && known.workflow === workflow && beganWith(change, known, input);
+    // The answer to the first claim may have been lost.
+    if (known.owner !== undefined) tellOwner(change, known);
+    return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+  }
+  if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
+  if (known !== undefined) dropRun(change, known);
+  const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
+  giveTo(run, { agent, version });
+  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  advance(change, agent, run);
+  return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
+}
+
+/** The keys of its steps always have its number, so that no id of an agent's runs needs to be remembered. */
+function giveTo(run: Run, { agent, version }: Pick<Run, 'agent' | 'version'>): void {
+  if (agent === undefined) return;
+  Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }
 
 /**
@@ -108,6 +142,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   Object.assign(run, { isGenerated, isUndoable, isReused: true, isLarge: true, continued: former.continued + 1 });
   run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
   run.rerunOf = former.rerunOf;
+  giveTo(run, former);
   runs.add(run);
   putBack(rows, former, entry.unread);
   passMail(former, run);
@@ -153,6 +188,7 @@ export function rerun(
   const { workflow } = source;
   const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
+  giveTo(run, source);
   add(rows, run, { kind: 'started', at: time, node, value: entryAt(rows, source, 0).value });
   source.rerunAs = as;
   source.copiers += 1;

@@ -91,6 +91,11 @@ export const owned = table<[owner: string, token: number], number>('journal.owne
 /** Runs that wait for an owner. `large` is 0 or 1. */
 export const free = table<[workflow: string, large: number, version: number, run: number]>('journal.free');
 
+/** The open runs of each agent. */
+export const queued = table<[agent: string, run: number]>('journal.queue');
+/** For a deleted agent whose runs are still being deleted: the number of the last. */
+export const dropped = table<[agent: string], number>('journal.dropped');
+
 // Nodes that execute runs.
 
 export const workers = table<[node: string], readonly Value[]>('journal.worker');

@@ -1,7 +1,9 @@
 /** Ends the waits whose time is up, so that no late answer counts, even while the run has no owner. */
+
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
+import { tellOwner } from './agent-runs.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { nodeTopic, runTopic } from './commands.ts';
+import { runTopic } from './commands.ts';
 import { add, entryAt } from './entries.ts';
 import { payerOf, type Run } from './run.ts';
 import { part, timeouts } from './tables.ts';
@@ -34,6 +36,6 @@ export function timeOut(change: Change, run: Run): void {
   }
   watchTimeouts(change, run);
   if (run.length === length) return;
-  if (run.owner !== undefined) context.emit(nodeTopic(run.owner), run.id);
+  tellOwner(change, run);
   context.emit(runTopic(run.id), true);
 }

@@ -93,7 +93,7 @@ export class CommandClient {
    * `Uint8Array` above `maxValueBytes` is uploaded first; the timeout then counts from the last progress.
    */
   submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
-    if (!this.#sender.isNeededFor(command, options?.lane)) return this.#order(command, options);
+    if (!this.#sender.isNeededFor(command, options)) return this.#order(command, options);
     return this.#send(command, options ?? {}, (small) => this.#order(small, options));
   }
 
@@ -119,7 +119,7 @@ export class CommandClient {
 
   /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
   repeat(command: Sent, options?: RetryOptions): Promise<Answer> {
-    if (!this.#sender.isNeededFor(command, options?.lane)) return this.#repeat(command, options);
+    if (!this.#sender.isNeededFor(command, options)) return this.#repeat(command, options);
     return this.#send(command, options ?? {}, (small) => this.#repeat(small, options));
   }
 

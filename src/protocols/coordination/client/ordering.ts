@@ -23,6 +23,8 @@ export interface SubmitOptions extends OrderingOptions {
   readonly need?: 'new' | 'open' | undefined;
   /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
   readonly lane?: string | undefined;
+  /** Its small values are uploaded too, if together they would not fit into the command. */
+  readonly hasManyValues?: boolean;
 }
 
 export interface RetryOptions extends SubmitOptions {

@@ -12,17 +12,20 @@ import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
-import { maxValueBytes } from '../machine/limits.ts';
+import { maxCommandBytes, maxValueBytes } from '../machine/limits.ts';
 import { reservationMs } from '../machine/values-reducer.ts';
 import { keyOf, maxUploads } from '../values/carrier.ts';
 import { type CutValue, cut } from '../values/chunk-tree.ts';
-import type { Ordering, RetryOptions, Sent } from './ordering.ts';
+import type { Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { type Transfer, type TransferOptions, Transfers } from './transfers.ts';
 
 /** A slow upload renews its reservation this often, in milliseconds. */
 const renewMs = reservationMs / 10;
 /** A reservation ends early only if another command of this node has the same value. */
 const maxAttempts = 10;
+/** Upper bounds of an encoded reference, and of the head of any other item. */
+const referenceBytes = 80;
+const headBytes = 9;
 
 export interface SenderParts {
   readonly ordering: Pick<Ordering, 'values'>;
@@ -56,8 +59,9 @@ export class ValueSender {
   }
 
   /** Returns false if the command can be ordered at once, as it is. */
-  isNeededFor(command: Sent, lane: string | undefined): boolean {
-    return (lane !== undefined && this.#lanes.has(lane)) || hasLarge(command);
+  isNeededFor(command: Sent, options: SubmitOptions | undefined): boolean {
+    const lane = options?.lane;
+    return (lane !== undefined && this.#lanes.has(lane)) || hasLarge(command, inlineBytesOf(command, options));
   }
 
   /** `stallMs` is the longest time without progress. A refused reservation is returned as the command's answer. */
@@ -72,7 +76,8 @@ export class ValueSender {
     const sending: Sending = { options, limits, cuts: new Map(), isShared: false };
     const { before, pass } = this.#enterLane(options.lane);
     const values = new Set<Uint8Array>();
-    replaced(command, (value) => values.add(value));
+    const inlineBytes = inlineBytesOf(command, options);
+    replaced(command, inlineBytes, (value) => values.add(value));
     let answer: Answer | undefined;
     try {
       for (let attempt = 1; ; attempt++) {
@@ -80,7 +85,7 @@ export class ValueSender {
         answer = await this.#storeAll(values, sending);
         if (answer !== undefined) return answer;
         if (before !== undefined) await this.#transfers.behind(before, limits);
-        const ordered = order(replaced(command, (value) => referenceOf(value, sending)) as Sent);
+        const ordered = order(replaced(command, inlineBytes, (value) => referenceOf(value, sending)) as Sent);
         // A command that may have to be sent again must not be overtaken.
         if (!sending.isShared && this.#parts.clock.now() < began + reservationMs / 2) pass();
         answer = await ordered;
@@ -209,20 +214,39 @@ function* reporting<T>(work: Sliced<T>, onStep: () => void): Sliced<T> {
   }
 }
 
-function hasLarge(part: unknown): boolean {
+/** Returns the size of the largest value that may stay in the command. */
+function inlineBytesOf(command: Sent, options: SubmitOptions | undefined): number {
+  let inlineBytes = maxValueBytes;
+  if (options?.hasManyValues !== true) return inlineBytes;
+  while (inlineBytes > referenceBytes && mostBytesOf(command, inlineBytes) > maxCommandBytes) inlineBytes /= 2;
+  return inlineBytes;
+}
+
+/** Returns an upper bound of the encoded size. */
+function mostBytesOf(part: unknown, inlineBytes: number): number {
+  if (part instanceof Uint8Array) return part.length > inlineBytes ? referenceBytes : part.length + headBytes;
+  if (typeof part === 'string') return 3 * part.length + headBytes;
+  let bytes = headBytes;
+  for (const key in part as Sent) bytes += key.length + 1 + mostBytesOf((part as Sent)[key], inlineBytes);
+  return bytes;
+}
+
+function hasLarge(part: unknown, inlineBytes: number): boolean {
   if (typeof part !== 'object' || part === null) return false;
-  if (part instanceof Uint8Array) return part.length > maxValueBytes;
-  if (Array.isArray(part)) return part.some(hasLarge);
-  for (const key in part) if (hasLarge((part as Sent)[key])) return true;
+  if (part instanceof Uint8Array) return part.length > inlineBytes;
+  if (Array.isArray(part)) return part.some((item) => hasLarge(item, inlineBytes));
+  for (const key in part) if (hasLarge((part as Sent)[key], inlineBytes)) return true;
   return false;
 }
 
 /** Returns a command, or a part of one, with each large value replaced. */
-function replaced(part: unknown, replace: (value: Uint8Array) => unknown): unknown {
-  if (!hasLarge(part)) return part;
+function replaced(part: unknown, inlineBytes: number, replace: (value: Uint8Array) => unknown): unknown {
+  if (!hasLarge(part, inlineBytes)) return part;
   if (part instanceof Uint8Array) return replace(part);
-  if (Array.isArray(part)) return part.map((item) => replaced(item, replace));
-  return Object.fromEntries(Object.entries(part as object).map(([key, item]) => [key, replaced(item, replace)]));
+  if (Array.isArray(part)) return part.map((item) => replaced(item, inlineBytes, replace));
+  return Object.fromEntries(
+    Object.entries(part as object).map(([key, item]) => [key, replaced(item, inlineBytes, replace)]),
+  );
 }
 
 const notStored = (ms: number): QuorateError =>

@@ -41,16 +41,22 @@ interface Request {
   readonly format?: number | undefined;
   readonly room?: unknown;
   readonly recalls?: unknown;
+  readonly entries?: readonly object[];
   readonly parts?: readonly object[];
 }
 
 /** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
-export function isKnownIn(format: number, { kind, format: asked, room, parts, recalls }: Request): boolean {
+export function isKnownIn(format: number, request: Request): boolean {
+  const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (format >= 7) return true;
   if (kind === 'storage.quota') return room === undefined;
   if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part);
   if (kind.startsWith('schedules.')) return kind !== 'schedules.ring' && recalls === undefined;
+  if (kind.startsWith('journal.'))
+    return !('agent' in request || 'commits' in request || entries?.some((entry) => 'parks' in entry));
+  if (kind.startsWith('states.'))
+    return !(kind === 'states.lists' || kind === 'states.items' || 'lists' in request || 'ends' in request);
   return !kind.startsWith('sessions.');
 }
 

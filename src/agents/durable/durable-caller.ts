@@ -1,0 +1,74 @@
+/** The caller's side of durable methods. A start with a key is safe to repeat, so it outlasts the loss of a host. */
+import * as v from 'valibot';
+import { checkCall, checked, text } from '../../base/checks/arguments.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
+import type { CallOptions } from '../../protocols/messaging/call-options.ts';
+import { offeredKey, startSuffix } from '../../protocols/messaging/durable-calls.ts';
+import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
+import type { WorkflowRun, Workflows } from '../workflows/workflows.ts';
+import type { DurableCalls } from './durable.ts';
+import { runIdOf } from './run-ids.ts';
+
+export interface CallerParts {
+  readonly tools: CoordinationTools;
+  readonly workflows: Pick<Workflows, 'get'>;
+  readonly agent: AgentId;
+  readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
+  readonly defaultTimeoutMs: () => number;
+}
+
+const againMs = 50;
+const keyArgument = v.object({ idempotencyKey: text(maxKeyBytes) });
+const startArguments = v.object({ idempotencyKey: v.optional(text(maxKeyBytes)), ...orderingOptions });
+
+const isHostLost = (error: unknown): boolean =>
+  isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
+
+export function durableCalls(parts: CallerParts, method: string): DurableCalls<unknown, unknown> {
+  const attach = (idempotencyKey: string): WorkflowRun<never> =>
+    parts.workflows.get(runIdOf(parts.agent, method, checked(keyArgument, { idempotencyKey }).idempotencyKey));
+  return {
+    attach,
+    async start(message, options) {
+      const { idempotencyKey = newId(parts.tools) } = checkCall('start', startArguments, options);
+      const sent = { ...options, idempotencyKey, method: method + startSuffix };
+      await resent(parts, message, sent, []).catch((error: unknown) => {
+        // No code of the method has run, so the validators have refused it.
+        throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
+      });
+      return attach(idempotencyKey);
+    },
+  };
+}
+
+/** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
+export function callMaybeDurable(parts: CallerParts, message: unknown, options: CallOptions): Promise<unknown> {
+  const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newId(parts.tools)) };
+  return resent(parts, message, { ...options, ...offer }, [options.method + startSuffix]);
+}
+
+/** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
+async function resent(parts: CallerParts, given: unknown, options: CallOptions, first: string[]): Promise<unknown> {
+  const { send, tools } = parts;
+  const message = copyPayload(given);
+  const beganAt = tools.clock.now();
+  const leftMs = (): number => beganAt + (options.timeoutMs ?? parts.defaultTimeoutMs()) - tools.clock.now();
+  const rest = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, leftMs()) });
+  for (let unknown: unknown; ; await pause(tools.clock, againMs)) {
+    try {
+      if (unknown === undefined) return await send(message, options);
+      for (const method of first) await send(message, { ...rest(), method });
+      return await send(message, rest());
+    } catch (error) {
+      if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
+      // A later attempt that was not delivered says nothing about the first.
+      unknown ??= error;
+      if (!isHostLost(error) || leftMs() <= againMs) throw unknown;
+    }
+  }
+}

@@ -1,0 +1,60 @@
+/** Durable methods: calls of an agent that survive its process. Each is a run, like that of a workflow. */
+import type { Arrived } from '../../base/arrived.ts';
+import { invalid } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { CallOptions } from '../../protocols/messaging/call-options.ts';
+import { durableCode } from '../../protocols/messaging/methods.ts';
+import type { Flow } from '../workflows/calls.ts';
+import type { WorkflowRun } from '../workflows/workflows.ts';
+
+export interface DurableMethod<Input, Result> {
+  (message: Input): Promise<Result>;
+  readonly isDurable: true;
+}
+
+export type StartCallOptions = Pick<CallOptions, 'idempotencyKey' | 'signal' | 'timeoutMs'>;
+
+/** What a durable method has in the reference of `agents.get`, besides being called. */
+export interface DurableCalls<Input, Result> {
+  /**
+   * Resolves as soon as the call is stored. It can then no longer be lost. The same `idempotencyKey` gives the same run
+   * for as long as that is kept, and `ALREADY_EXISTS` with another message.
+   */
+  start(
+    ...given: undefined extends Input
+      ? [message?: Input, options?: StartCallOptions]
+      : [message: Input, options?: StartCallOptions]
+  ): Promise<WorkflowRun<Arrived<Result>>>;
+  /** Returns the run of the call with this key, without checking that it exists. */
+  attach(idempotencyKey: string): WorkflowRun<Arrived<Result>>;
+}
+
+export type DurableRef<Api> = {
+  readonly [Name in keyof Api as Api[Name] extends { readonly isDurable: true }
+    ? Name
+    : never]: Api[Name] extends DurableMethod<infer Input, infer Result> ? DurableCalls<Input, Result> : never;
+};
+
+/**
+ * Makes a method of an agent durable. Its kind needs `idleMs` and `initialState`. The calls of one agent run one at a
+ * time, in order, and go on elsewhere after a crash. What a call changes in `state` and `lists` is stored with its end,
+ * or not at all. As in a workflow, all side effects belong in steps.
+ *
+ * @example
+ * mesh.agents.define('account', ({ state }) => ({
+ *   pay: durable(async (flow, order: Order) => {
+ *     state.paid.push(await flow.step('charge', () => charge(order)));
+ *   }),
+ * }), { idleMs: 30_000, initialState: { paid: [] as string[] } });
+ */
+export function durable<Input, Result>(
+  code: (flow: Flow, message: Input) => Result | Promise<Result>,
+): NoInfer<DurableMethod<Input, Result>> {
+  if (typeof code !== 'function') throw invalid('Invalid arguments', { code: 'must be a function' });
+  const direct = async (): Promise<never> => {
+    const text =
+      'A durable method runs only as a method of a kind, called through agents.get(kind, key). To share its code, move that into a function which takes the flow.';
+    throw new QuorateError('NOT_PERMITTED', text);
+  };
+  return Object.assign(direct, { isDurable: true as const, [durableCode]: code });
+}

@@ -1,0 +1,75 @@
+/**
+ * Messages to durable methods. They take no place in the mailbox, and their keys are not remembered here: the
+ * validators queue and deduplicate them. The method `NAME.start` answers with the id of the run once that is stored.
+ */
+import type { QuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import { senderOf } from './caller.ts';
+import type { Invocation } from './invocation.ts';
+import type { AgentHandler, MethodHandler } from './messaging.ts';
+import { durableCodeOf, findMethod } from './methods.ts';
+import { readTicket } from './receipts.ts';
+
+export const startSuffix = '.start';
+const offerPrefix = '\t';
+
+/** Returns a key that counts only if the method is durable. The caller may not know that. */
+export const offeredKey = (key: string): string => offerPrefix + key;
+export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
+
+export interface DurableCall {
+  readonly agent: AgentId;
+  readonly method: string;
+  readonly key: string | undefined;
+  readonly message: unknown;
+  readonly trace: string | undefined;
+}
+
+/** Its methods reject with the error that the caller gets. */
+export interface DurableRuns {
+  /** Resolves with the id of the run. */
+  accept(call: DurableCall): Promise<string>;
+  result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown>;
+  /**
+   * Returns a promise while the end of a call is being stored. Others may hear of that end first, so no handler may
+   * read the state meanwhile. It resolves with false if the agent has ended here.
+   */
+  committing(agent: AgentId): Promise<boolean> | undefined;
+}
+
+/** Returns the durable method that a message names, if any. `found` is the method of that very name. */
+export function durableNameIn(
+  handler: AgentHandler,
+  name: string,
+  found: MethodHandler | undefined,
+): string | undefined {
+  if (found !== undefined) return found !== handler && durableCodeOf(found) ? name : undefined;
+  const started = name.slice(0, -startSuffix.length);
+  return name.endsWith(startSuffix) && durableCodeOf(findMethod(handler, started)) ? started : undefined;
+}
+
+/** `sender` names a message that has no key, but is sent again until it is answered. */
+export async function answerDurably(
+  runs: DurableRuns,
+  invocation: Invocation,
+  method: string,
+  sender: string | undefined,
+): Promise<void> {
+  const { agent, trace } = invocation;
+  const key = sender ?? keyOf(invocation);
+  invocation.phase = 'running';
+  try {
+    const run = await runs.accept({ agent, method, key, message: invocation.message, trace: trace?.traceparent });
+    invocation.dropMessage();
+    const waits = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
+    invocation.reply(waits ? await runs.result(agent, method, run, invocation.signal) : run);
+  } catch (error) {
+    invocation.fail(error as QuorateError);
+  }
+}
+
+/** The numbers of an outbox are unique only for their author. */
+function keyOf({ idempotencyKey, callerNode }: Invocation): string | undefined {
+  const ticket = readTicket(idempotencyKey);
+  return ticket === undefined ? idempotencyKey : `${ticket.owner ?? senderOf(callerNode)} ${ticket.number}`;
+}

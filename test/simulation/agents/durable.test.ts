@@ -1,0 +1,187 @@
+/** Durable methods, as their callers see them. */
+import { describe, expect, it } from 'vitest';
+import { createMesh, durable } from '../../../src/index.ts';
+import { accounts } from './accounts.ts';
+
+describe('durable calls', () => {
+  it('run one at a time and in order, while plain methods answer with the committed state', async () => {
+    await using scene = await accounts();
+    const { sim, ada, effects, logged } = scene;
+    const calls = [ada.pay({ name: 'a', ms: 15_000 }), ada.pay({ name: 'b', ms: 100 }), ada.pay({ name: 'c' })];
+    await sim.advance(1_000);
+    expect([await ada.whole(), await ada.orders()]).toEqual([{ paid: [] }, []]);
+    expect(await Promise.all(calls)).toEqual([1, 2, 3]);
+    expect([effects, await ada.paid(), await ada.orders()]).toEqual(Array(3).fill(['a', 'b', 'c']));
+    expect(logged).toEqual([]);
+  });
+
+  it.each(['crash', 'stop', 'pause'] as const)('are applied once after a %s of their host', async (how) => {
+    await using scene = await accounts();
+    const { sim, ada, host, effects } = scene;
+    const calls = [ada.pay({ name: 'a', ms: 8_000 }), ada.pay({ name: 'b' })];
+    await sim.advance(1_000);
+    const former = host();
+    if (how === 'stop') await former.stop();
+    else sim[how](former);
+    expect(await Promise.all(calls)).toEqual([1, 2]);
+    if (how === 'pause') sim.resume(former);
+    await sim.advance(15_000);
+    expect([await ada.paid(), await ada.orders()]).toEqual(Array(2).fill(['a', 'b']));
+    if (how === 'stop') expect(effects).toEqual(['a', 'b']);
+  });
+
+  it('go on without a message when the only hosts come back', async () => {
+    await using scene = await accounts();
+    const { sim, ada, hosts, define } = scene;
+    const run = await ada.pay.start({ name: 'a', waits: 'sleep' });
+    await Promise.all(hosts.map((host) => host.stop()));
+    expect(await run.status()).toMatchObject({ state: 'waiting', reason: expect.stringMatching(/not woken/) });
+    define(await sim.restart(hosts[0]));
+    expect(await run.result()).toBe(1);
+  });
+
+  it.each(['approval', 'sleep', 'timeout', 'child'] as const)('let the agent sleep during: %s', async (waits) => {
+    await using scene = await accounts();
+    const { sim, ada, host, effects } = scene;
+    const began = sim.now;
+    const [first, second] = await Promise.all([ada.pay.start({ name: 'a', waits }), ada.pay.start({ name: 'b' })]);
+    await sim.advance(10_000);
+    expect(await ada.paid()).toEqual([]);
+    await sim.advance(10_000);
+    expect(host()).toBeUndefined();
+    expect(await first.status()).toMatchObject({ state: 'running', node: undefined, workflow: 'account.pay' });
+    expect(await second.status()).toMatchObject({ state: 'waiting', reason: expect.stringContaining(first.id) });
+    if (waits === 'approval') await sim.advance(40_000).then(() => first.approve('pay', true));
+    expect(await second.result()).toBe(2);
+    expect(Math.floor((sim.now - began) / 3_000)).toBe(20);
+    expect([effects, await ada.paid()]).toEqual(Array(2).fill(['a', 'b']));
+  });
+
+  it('are found by their key from any process, and by no other agent', async () => {
+    await using scene = await accounts();
+    const { sim, ada, get, hosts } = scene;
+    const key = { idempotencyKey: 'b/pay:c ✓' };
+    const run = await ada.pay.start({ name: 'a' }, key);
+    await sim.advance(10_000);
+    expect(await get('ada', hosts[1]).pay({ name: 'a' }, key)).toBe(1);
+    expect(await get('ada', hosts[0]).pay.attach(key.idempotencyKey).result()).toBe(1);
+    await expect(ada.pay.start({ name: 'other' }, key)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
+    await expect(get('bob').pay.attach(key.idempotencyKey).result()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await get('x'.repeat(240)).pay({ name: 'long' }, key);
+    expect(await scene.caller.workflows.list({ agent: 'account/ada' })).toMatchObject([{ id: run.id }]);
+  });
+
+  it('change nothing when they are cancelled or fail, and can be run again', async () => {
+    await using scene = await accounts();
+    const { sim, ada, effects } = scene;
+    const waiting = await ada.pay.start({ name: 'a', waits: 'approval' });
+    const queued = await ada.pay.start({ name: 'b' });
+    await sim.advance(10_000);
+    await queued.cancel();
+    await waiting.cancel();
+    await expect(ada.pay({ name: 'c', fails: true }, { idempotencyKey: 'c' })).rejects.toMatchObject({
+      code: 'HANDLER_FAILED',
+      cause: { message: 'c is declined' },
+    });
+    expect([effects, await ada.paid(), await ada.orders()]).toEqual([['a', 'undo a', 'c', 'undo c'], [], []]);
+    effects.push('mended');
+    await sim.advance(10_000);
+    expect(await (await ada.pay.attach('c').rerun()).result()).toBe(1);
+    expect(await ada.paid()).toEqual(['c']);
+  });
+
+  it('commit exactly if they end before a cancellation', async () => {
+    await using scene = await accounts();
+    const { sim, ada } = scene;
+    const done: string[] = [];
+    for (let ms = 0; ms < 60; ms++) {
+      const run = await ada.pay.start({ name: `${ms}`, ms: 10 });
+      await sim.advance(ms);
+      const [, end] = await Promise.allSettled([run.cancel(), run.result()]);
+      if (end.status === 'fulfilled') done.push(`${ms}`);
+      expect(await ada.paid()).toEqual(done);
+    }
+    expect([done.includes('0'), done.includes('59')]).toEqual([false, true]);
+  });
+
+  it('commit when they continue as new, and with values of any size', async () => {
+    await using scene = await accounts();
+    const { ada, caller } = scene;
+    expect([await ada.countDown(2), await ada.paid()]).toEqual(['zero', ['2', '1', '0']]);
+    for (const bytes of [13_000, 30_000, 200_000]) expect(await ada.fill(bytes)).toHaveLength(bytes);
+    await caller.agents.stop(ada.id);
+    expect((await ada.orders()).map(({ length }) => length)).toEqual([13_000, 30_000, 200_000]);
+    expect(await caller.agents.inspect(ada.id, { largeValues: false })).toMatchObject({
+      state: undefined,
+      lists: { a: 3, b: 3, orders: 3 },
+    });
+  });
+
+  it('are started by an alarm', async () => {
+    await using scene = await accounts();
+    const { sim, ada, host } = scene;
+    await ada.later({ name: 'a', waits: 'sleep' });
+    await sim.advance(30_000);
+    expect(host()).toBeUndefined();
+    await sim.advance(50_000);
+    expect(await ada.paid()).toEqual(['a']);
+  });
+
+  it.each([0, 10_000])('go with their agent, %i ms after they were sent', async (ms) => {
+    await using scene = await accounts();
+    const { sim, ada, caller } = scene;
+    await ada.pay({ name: 'a' }, { idempotencyKey: 'k' });
+    const waiting = ada.pay({ name: 'b', waits: 'sleep' }).catch(({ message }) => message);
+    await Promise.all(Array.from({ length: 150 }, () => ada.pay.start({ name: 'queued' })));
+    await sim.advance(ms);
+    expect(await caller.agents.kinds()).toEqual([{ kind: 'account', agents: 1, awake: ms === 0 ? 1 : 0 }]);
+    expect(await caller.agents.delete(ada.id)).toBe(true);
+    expect(await caller.workflows.list()).toEqual([]);
+    expect(await waiting).toMatch(/was deleted/);
+    await sim.advance(70_000);
+    expect(await caller.agents.inspect(ada.id)).toBeUndefined();
+    expect([await ada.pay({ name: 'z' }, { idempotencyKey: 'k' }), await ada.orders()]).toEqual([1, ['z']]);
+  });
+
+  it('are stuck while their method is missing', async () => {
+    await using scene = await accounts({ replace: true });
+    const { ada, hosts, define } = scene;
+    const run = await ada.pay.start({ name: 'a', waits: 'sleep' });
+    for (const host of hosts) host.agents.define('account', () => ({ other() {} }), { idleMs: 100, replace: true });
+    await expect(run.result()).rejects.toThrow("no durable method 'pay'");
+    hosts.map(define);
+    await run.resume();
+    expect(await run.result()).toBe(1);
+  });
+});
+
+describe('a mistake', () => {
+  it('that would lose or repeat a change fails, and leaves the agent as it was', async () => {
+    await using scene = await accounts();
+    const { ada, caller } = scene;
+    await ada.pay({ name: 'a' });
+    await expect(ada.unsavable()).rejects.toThrow(/function/);
+    await expect(ada.changeInStep()).rejects.toThrow(/not extensible/);
+    await expect(ada.pushInStep()).rejects.toThrow(/after the step/);
+    await expect(ada.change()).rejects.toThrow(/not extensible/);
+    await expect(ada.saveIt()).rejects.toThrow(/Wrap this method in durable/);
+    expect([await ada.paid(), await ada.orders()]).toEqual([['a'], ['a']]);
+    expect(await caller.agents.inspect(ada.id)).toMatchObject({
+      state: { paid: ['a'] },
+      lastError: { where: 'saveIt' },
+    });
+  });
+
+  it('in the definition says what is missing', async () => {
+    await using mesh = await createMesh();
+    class Counter {
+      by = 2;
+      add = durable((_, to: number) => to + this.by);
+    }
+    const define = (name: string, options: object) => mesh.agents.define(name, () => new Counter(), options).get('a');
+    expect(await define('whole', { idleMs: 1_000, initialState: {} }).add(1)).toBe(3);
+    await expect(define('bare', { idleMs: 1_000 }).add(1)).rejects.toThrow(/idleMs and initialState/);
+    await mesh.registry.register('plain', new Counter());
+    await expect(mesh.ref<Counter>('plain').add(1)).rejects.toThrow(/method of a kind/);
+  });
+});
