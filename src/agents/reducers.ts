@@ -1,10 +1,12 @@
-/** The machine that orders a node's commands: the primitives, workflows, saved states, schedules and streams. */
+/** The machine that orders a node's commands: the primitives, workflows, saved states, schedules, streams, documents. */
 
 import type { Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { RowReader, Table } from '../protocols/coordination/machine/rows.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
+import { DocumentsReducer } from './documents/reducer.ts';
+import { hasDocument } from './documents/store.ts';
 import { alarmsOf } from './schedules/alarm-names.ts';
 import { SchedulesReducer } from './schedules/reducer.ts';
 import { schedules } from './schedules/store.ts';
@@ -19,16 +21,17 @@ const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, pre
     .take(1)
     .some(([[name]]) => name.startsWith(prefix));
 
-const hasAlarmOrStream: OwnsRows = (rows, id) =>
-  hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`);
+const ownsRows: OwnsRows = (rows, id) =>
+  hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`) || hasDocument(rows, id);
 
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
     ...primitiveReducers({ verify, stateMachines }),
     new JournalReducer(),
-    new ArchiveReducer(hasAlarmOrStream),
+    new ArchiveReducer(ownsRows),
     new SchedulesReducer(),
     new StreamsReducer(),
+    new DocumentsReducer(),
   ];
 }

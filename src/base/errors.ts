@@ -68,6 +68,8 @@ export type ErrorCode =
 /** Plain, loggable details of a failure. The keys depend on the code, and are documented where it is thrown. */
 export type ErrorData = Readonly<Record<string, unknown>>;
 
+const brand = Symbol.for('quorate.error');
+
 /**
  * The class of all errors that Quorate throws. Branch on `code`. `data` holds the details, and `cause` holds the
  * underlying error, if any.
@@ -86,6 +88,17 @@ export class QuorateError extends Error {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.data = data;
+  }
+
+  /** A reused node throws the errors of the copy of this module that has started it. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: a subclass keeps the usual test.
+    if (this !== QuorateError) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return typeof value === 'object' && value !== null && brand in value;
+  }
+
+  static {
+    Object.defineProperty(QuorateError.prototype, brand, { value: true });
   }
 
   toJSON(): { name: string; code: ErrorCode; message: string; data: ErrorData } {

@@ -104,7 +104,7 @@ export async function lockDataDir(path: string): Promise<DataDirLock> {
   try {
     // Create the file anew, because a write would follow a link.
     await rm(owner, { force: true });
-    await writeFile(owner, `process ${process.pid} on ${hostname()}\n`, { mode: 0o600, flag: 'wx' });
+    await writeFile(owner, `${thisProcess()}\n`, { mode: 0o600, flag: 'wx' });
   } catch (cause) {
     await letGo();
     throw unusable(path, cause);
@@ -173,6 +173,8 @@ async function isOld(file: string): Promise<boolean> {
   return found !== undefined && Math.abs(Date.now() - found.mtimeMs) > 60_000;
 }
 
+const thisProcess = (): string => `process ${process.pid} on ${hostname()}`;
+
 async function locked(path: string, owner: string): Promise<FileLock> {
   try {
     const lock = lockFile(join(path, lockName));
@@ -184,6 +186,7 @@ async function locked(path: string, owner: string): Promise<FileLock> {
   }
   const named = await readFile(owner, 'utf8').catch(ignoring(isSystemError));
   const holder = named?.trim() || 'another node';
-  const message = `The data directory ${path} is in use by ${holder}. Stop it, or give this node a directory of its own.`;
+  const hint = ' That is this very process. If a dev server reloads your module, give createMesh reuse: true.';
+  const message = `The data directory ${path} is in use by ${holder}. Stop it, or give this node a directory of its own.${holder === thisProcess() ? hint : ''}`;
   throw new QuorateError('DATA_DIR_LOCKED', message, { path, holder });
 }

@@ -34,6 +34,7 @@ it('forgets a node that failed to start or is stopping', async () => {
   expect(await createMesh({ ...options, dataDir: `${dataDir}/.` })).toBe(first);
   await expect(createMesh({ ...options, reuse: false })).rejects.toMatchObject({
     code: 'DATA_DIR_LOCKED',
+    message: expect.stringContaining('reuse: true'),
   });
   void first.stop();
   await using second = await createMesh(options);
@@ -45,4 +46,11 @@ it('gives the node to a second copy of the module', async () => {
   const copy = await import(new URL('../../src/node/reuse.ts?again', import.meta.url).href);
   expect(copy.reused).not.toBe(reused);
   expect(await copy.reused(resolveOptions({ reuse: true }), createMesh)).toBe(mesh);
+});
+
+it('throws errors that a second copy of the module knows', async () => {
+  await using mesh = await createMesh({ reuse: true });
+  const copy = await import(new URL('../../src/base/errors.ts?again', import.meta.url).href);
+  await expect(mesh.documents.open('')).rejects.toBeInstanceOf(copy.QuorateError);
+  expect(copy.isQuorateError(new Error('other'))).toBe(false);
 });

@@ -27,6 +27,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
   schedules: () => 'Delete schedules that are no longer needed: quorate schedules delete NAME',
   streams: (name) => `Give streams a shorter keepMs, or delete some ('quorate streams ${name}' lists them)`,
+  documents: () => 'Delete documents that are no longer needed, with mesh.documents.delete or with their agents',
   proposals: () => 'Wait for the votes to end, and propose with a shorter deadlineMs',
   barrier: () => 'Use barriers again instead of creating new ones: each is kept until it is unused for an hour',
   locks: () => "Release locks and claims that are no longer needed ('quorate lock list' shows them)",

@@ -37,6 +37,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['states', 'agents'],
   ['schedules', 'schedules'],
   ['streams', 'streams'],
+  ['documents', 'documents'],
   ['proposals', 'proposals'],
   ['barrier', 'barrier'],
   ['grant', 'locks'],

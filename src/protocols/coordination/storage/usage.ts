@@ -29,6 +29,7 @@ export interface StorageUsage {
 export interface StorageUser {
   /**
    * `agents` are the saved states of one kind of agent. `streams` are those whose names are alike up to the first slash.
+   * So are `documents`.
    * `uploads` are large values that nothing refers to yet. `locks` include permits, leaderships and claims.
    */
   readonly kind:
@@ -38,6 +39,7 @@ export interface StorageUser {
     | 'agents'
     | 'schedules'
     | 'streams'
+    | 'documents'
     | 'proposals'
     | 'barrier'
     | 'locks'
