@@ -4,6 +4,7 @@
  */
 
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
+import { OrderedDocuments } from '../agents/documents/archive.ts';
 import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { OrphanedOutboxes } from '../agents/outbox/orphaned-outboxes.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
@@ -26,7 +27,7 @@ import type { StoreName } from '../crdt/feeds/feeds.ts';
 import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
 import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
 import { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
-import type { Member as DocumentsMember } from '../protocols/documents/parts.ts';
+import type { Member as DocumentsMember, DocumentsParts } from '../protocols/documents/parts.ts';
 import type { MemberInfo, Membership } from '../protocols/membership/membership.ts';
 import type { LocalMessaging, LocalMessagingOptions } from '../protocols/messaging/local.ts';
 import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
@@ -143,8 +144,14 @@ export async function assemble<Custom>(
     },
     onError: of('outbox').onError,
   });
+  const archive = new OrderedDocuments({
+    clock: of('documents').clock,
+    entries: stores.entries,
+    client: () => coordination.tools.client,
+    status: () => coordination.coordination.status(),
+  });
   // Stopped after messaging, because running calls may still edit documents.
-  const documents = documentsOver(of('documents'), platform, stores.entries);
+  const documents = documentsOver(of('documents'), platform, { entries: stores.entries, archive });
   const messaging: LocalMessaging = platform.messaging({
     self,
     registry: agents,
@@ -163,6 +170,9 @@ export async function assemble<Custom>(
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.tools.client, from);
   await documents.start();
   await platform.join();
+  archive.onJoined();
+  lifecycle.add('durable documents', () => documents.drain());
+  await documents.review();
 
   const variables = variablesOver(of('variables'), {
     self,
@@ -199,6 +209,7 @@ export async function assemble<Custom>(
           infrastructure,
           alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent)),
           streams,
+          documents: archive.resources,
           workflows,
           entries: stores.entries,
           registry: agents,
@@ -279,10 +290,12 @@ export async function assemble<Custom>(
 function documentsOver<Custom>(
   { options, clock, rng, lifecycle, onError }: Assembly<Custom>,
   platform: Platform<Custom>,
-  entries: SharedEntries,
+  parts: Pick<DocumentsParts, 'entries' | 'archive'>,
 ): MeshDocuments {
   const { logger } = options;
-  const documents = platform.documents((member) => new MeshDocuments({ entries, clock, rng, logger, onError, member }));
+  const documents = platform.documents(
+    (member) => new MeshDocuments({ ...parts, clock, rng, logger, onError, member }),
+  );
   lifecycle.add('documents', () => documents.stop());
   return documents;
 }

@@ -1,6 +1,7 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
 import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
+import type { OwnedResources } from '../../agents/context.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
@@ -25,6 +26,7 @@ export interface AgentsParts
   readonly infrastructure: Infrastructure;
   readonly alarms: MeshAlarms;
   readonly streams: MeshStreams;
+  readonly documents: OwnedResources;
   readonly workflows: MeshWorkflows;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
@@ -50,7 +52,7 @@ export function agentsOver<Custom>(
     messaging,
     features: {
       membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
-      resources: [parts.alarms.resources, parts.streams.resources],
+      resources: [parts.alarms.resources, parts.streams.resources, parts.documents],
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });

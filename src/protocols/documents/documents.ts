@@ -2,6 +2,7 @@
 import type { Awareness } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
 
 /**
  * A `Y.Doc` that the mesh stores and shares. Yjs' own `isSynced`, `whenSynced` and `sync` event say whether it has
@@ -13,7 +14,8 @@ export interface SharedDocument extends Doc, AsyncDisposable {
   readonly awareness: Awareness;
   /**
    * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, with
-   * `PAYLOAD_TOO_LARGE` if an edit made the document too large, or with `STOPPED` once it is closed.
+   * `PAYLOAD_TOO_LARGE` if an edit made the document too large, or with `STOPPED` once it is closed or deleted.
+   * For a durable document it also waits for the validators; without `durable: true`, only while they can be reached.
    */
   saved(): Promise<void>;
   /**
@@ -29,6 +31,11 @@ export interface SharedDocument extends Doc, AsyncDisposable {
 }
 
 export interface OpenDocumentOptions {
+  /**
+   * Has the validators keep the document, and makes `open`, `saved`, `synced` and `close` reject when they cannot.
+   * Without it, they still keep a document that they have already, or whose name is an agent's id or below it.
+   */
+  readonly durable?: boolean | undefined;
   /**
    * How long to wait for holders that send nothing, in milliseconds. The document then opens with `isSynced` false.
    * Default 10,000.
@@ -77,4 +84,9 @@ export interface Documents {
    * whether there was one. Rejects with `CONFLICT` while the document is open here.
    */
   forget(name: string): Promise<boolean>;
+  /**
+   * Deletes a document everywhere, and closes it where it is open. A node that is away drops its copy when it returns.
+   * Resolves with whether the validators or a live node had it. Rejects with `NO_QUORUM`.
+   */
+  delete(name: string, options?: OrderingOptions): Promise<boolean>;
 }

@@ -6,6 +6,7 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { messageYjsSyncStep1, messageYjsSyncStep2, messageYjsUpdate } from 'y-protocols/sync';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { maxSuffixBytes, nameIn } from './keys.ts';
 import { maxNameBytes, maxNamedHolders, maxStateBytes, maxStateDepth, maxStep2Bytes, pieceBytes } from './limits.ts';
 
 /** One client's awareness. `json` is `null` once it has left. */
@@ -89,9 +90,9 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   try {
     const reader = new Reader(bytes);
     const type = types[reader.number(types.length - 1)] as (typeof types)[number];
-    const name = reader.text(maxNameBytes);
+    const name = reader.text(maxNameBytes + maxSuffixBytes);
     const frame = { name, ...readMessage(type, reader) };
-    return name !== '' && reader.isAtEnd ? frame : undefined;
+    return name !== '' && Buffer.byteLength(nameIn(name)) <= maxNameBytes && reader.isAtEnd ? frame : undefined;
   } catch {
     return undefined; // The caller counts it.
   }

@@ -6,6 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
+import { nameIn } from './keys.ts';
 import { maxAnnouncedBytes } from './limits.ts';
 
 const prefix = 'document/';
@@ -15,11 +16,33 @@ const isStamp = (value: Value): value is number => Number.isSafeInteger(value) &
 const bytesOf = (name: string): number => Buffer.byteLength(name) + 32;
 
 export class Holders {
+  /** The keys of this node's copies. */
+  readonly held = new Set<string>();
   readonly #entries: SharedEntries;
+  /** The keys with a generation that some node holds, by name. */
+  readonly #later = new Map<string, readonly string[]>();
   #bytes = 0;
 
   constructor(entries: SharedEntries) {
     this.#entries = entries;
+    for (const key of this.names()) this.#index(key);
+    entries.onAnyKey((entry) => {
+      if (entry.startsWith(prefix)) this.#index(entry.slice(prefix.length));
+    });
+  }
+
+  /** Returns the keys under which live nodes hold a document. */
+  keysOf(name: string): string[] {
+    return [name, ...(this.#later.get(name) ?? [])].filter((key) => this.#entries.of(prefix + key).size > 0);
+  }
+
+  #index(key: string): void {
+    const name = nameIn(key);
+    if (name === key) return;
+    const keys = (this.#later.get(name) ?? []).filter((other) => other !== key);
+    if (this.#entries.of(prefix + key).size > 0) keys.push(key);
+    if (keys.length > 0) this.#later.set(name, keys);
+    else this.#later.delete(name);
   }
 
   get self(): NodeId {
@@ -56,12 +79,14 @@ export class Holders {
     this.#entries.holdAll();
     this.#entries.set(prefix + name, stamp);
     this.#bytes += more;
+    this.held.add(name);
   }
 
   withdraw(name: string): void {
     if (this.stampOf(name) === undefined) return;
     this.#entries.delete(prefix + name);
     this.#bytes -= bytesOf(name);
+    this.held.delete(name);
   }
 
   /** Calls `listener` when the holders of a document that this node holds have changed. */

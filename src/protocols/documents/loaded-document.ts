@@ -11,6 +11,7 @@ import type { DocumentStore } from './copies/document-store.ts';
 import type { ClientState } from './frames.ts';
 import { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
+import { nameIn } from './keys.ts';
 import { Presence } from './presence.ts';
 
 /** Just before the timer of y-protocols would. That timer is real, and so too slow for a simulation. */
@@ -65,13 +66,13 @@ export class LoadedDocument {
   attach(stamp: number): Handle {
     const { clock, rng, logger, holders, onError } = this.#parts;
     const handle: Handle = new Handle({
-      name: this.#name,
+      name: nameIn(this.#name),
       client: new DataView(rng.bytes(4).slice().buffer).getUint32(0),
       copy: this.copy,
       clock,
       logger,
       onState: (state) => this.#spread({ ...state, owner: holders.self, stamp }, handle, true),
-      onError: (error) => onError(error, `listener of document '${this.#name}'`),
+      onError: (error) => onError(error, `listener of document '${nameIn(this.#name)}'`),
     });
     this.handles.add(handle);
     for (const state of this.presence.all()) if (this.#shown.has(state.client)) handle.show(state, true);

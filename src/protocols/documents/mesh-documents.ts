@@ -4,10 +4,12 @@
  */
 import { asError, messageOf, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
 import type { DocumentInfo, DocumentProblems, Documents, OpenDocumentOptions, SharedDocument } from './documents.ts';
 import { Holders, storedStamp } from './holders.ts';
+import { generationIn, nameIn } from './keys.ts';
 import { documentsProtocol, maxFrameBytes } from './limits.ts';
-import { checkName, checkOpen, type DocumentsParts } from './parts.ts';
+import { checkDelete, checkName, checkOpen, type DocumentsParts } from './parts.ts';
 import type { Provider } from './provider.ts';
 
 let code: typeof import('./provider.ts') | undefined;
@@ -56,10 +58,15 @@ export class MeshDocuments implements Documents {
     }
   }
 
+  /** Begins to compare the stored documents with the validators. Call it when the node has joined. */
+  async review(): Promise<void> {
+    if (this.#holders.held.size > 0) await this.#use((provider) => provider.review.start());
+  }
+
   async open(name: string, options?: OpenDocumentOptions): Promise<SharedDocument> {
-    const { waitMs, signal } = checkOpen(name, options);
-    signal?.throwIfAborted();
-    return this.#use((provider) => provider.open(name, waitMs, signal));
+    const opening = checkOpen(name, options);
+    opening.signal?.throwIfAborted();
+    return this.#use((provider) => provider.open(opening));
   }
 
   async list(): Promise<readonly DocumentInfo[]> {
@@ -71,13 +78,14 @@ export class MeshDocuments implements Documents {
       const { open, stored } = holders.others(name);
       const nodes = [...(stamp === undefined ? [] : [holders.self]), ...open, ...stored].sort();
       return {
-        name,
+        name: nameIn(name),
         here: stamp === undefined ? undefined : stamp === storedStamp ? 'stored' : 'open',
         holders: nodes,
       };
     };
     return holders
       .names()
+      .filter((key) => holders.keysOf(nameIn(key)).every((other) => generationIn(other) <= generationIn(key)))
       .sort()
       .map(infoOf)
       .filter((info) => info.holders.length > 0);
@@ -86,6 +94,16 @@ export class MeshDocuments implements Documents {
   async forget(name: string): Promise<boolean> {
     checkName(name);
     return this.#use((provider) => provider.forget(name));
+  }
+
+  async delete(name: string, options?: OrderingOptions): Promise<boolean> {
+    const { timeoutMs, signal } = checkDelete(name, options);
+    return this.#use((provider) => provider.delete(name, { timeoutMs, signal }));
+  }
+
+  /** Sends the last changes to the validators. Call it before coordination stops. */
+  async drain(): Promise<void> {
+    await this.#provider?.drain();
   }
 
   problems(): DocumentProblems {

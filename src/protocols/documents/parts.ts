@@ -5,13 +5,17 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
+import { orderingOptions } from '../coordination/client/arguments.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
+import type { DocumentArchive } from './archive.ts';
 import type { DocumentStore } from './copies/document-store.ts';
 import type { DocumentSyncOptions, OpenDocumentOptions } from './documents.ts';
+import { generationIn } from './keys.ts';
 import { maxNameBytes } from './limits.ts';
 
 export interface DocumentsParts {
   readonly entries: SharedEntries;
+  readonly archive: DocumentArchive;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly logger: Logger;
@@ -30,18 +34,29 @@ export interface Member {
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
 }
 
-const name = text(maxNameBytes);
+const name = v.pipe(
+  text(maxNameBytes),
+  v.check((given) => generationIn(given) === 0, "must not end with '\\0generation' and a number"),
+);
 const signal = v.optional(v.instance(AbortSignal, 'must be an AbortSignal'));
 const ms = (usually: number) => v.optional(numberFrom(0, Number.POSITIVE_INFINITY), usually);
-const openArguments = v.object({ name, waitMs: ms(10_000), signal });
+const openArguments = v.object({
+  name,
+  durable: v.optional(v.boolean('must be true or false'), false),
+  waitMs: ms(10_000),
+  signal,
+});
 const syncArguments = v.object({ timeoutMs: ms(30_000), signal });
 
 export const checkName = (given: string): string => checked(v.object({ name }), { name: given }).name;
 
-export const checkOpen = (
-  given: string,
-  options: OpenDocumentOptions | undefined,
-): v.InferOutput<typeof openArguments> => checkCall('documents.open', openArguments, options, { name: given });
+export type Opening = v.InferOutput<typeof openArguments>;
+
+export const checkOpen = (given: string, options: OpenDocumentOptions | undefined): Opening =>
+  checkCall('documents.open', openArguments, options, { name: given });
+
+export const checkDelete = (given: string, options: DocumentSyncOptions | undefined): DocumentSyncOptions =>
+  checkCall('documents.delete', v.object({ name, ...orderingOptions }), options, { name: given });
 
 export const checkSync = (options: DocumentSyncOptions | undefined): v.InferOutput<typeof syncArguments> =>
   checkCall('synced', syncArguments, options);

@@ -1,32 +1,44 @@
 /** The part of `mesh.documents` that loads on first use: the rooms of documents, and the links to peers. */
+
+import { ignoring, reportUnless, whenSettled } from '../../base/catching.ts';
 import { messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { within } from '../../base/runtime/waiting.ts';
+import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../../p2p/network.ts';
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import { type Standing, unavailable } from './archive.ts';
 import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
 import { encodeFrame, type Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
-import { maxNamedHolders } from './limits.ts';
+import { deleted } from './keeper.ts';
+import { generationIn, keyOf } from './keys.ts';
+import { maxNameBytes, maxNamedHolders } from './limits.ts';
 import { Link } from './link.ts';
 import { around } from './neighbours.ts';
-import { checkSync, type DocumentsParts, type Member } from './parts.ts';
+import { checkSync, type DocumentsParts, type Member, type Opening } from './parts.ts';
+import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
 const askMs = 1_000;
+/** How long the validators are awaited for the generation of an agent's document, and by a node that stops. */
+const longestLookMs = 10_000;
+const lastSendMs = 3_000;
 
 export class Provider {
   readonly store: DocumentStore;
+  readonly review: Review;
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
   readonly #roomParts: RoomParts;
   readonly #rooms = new Map<string, Room>();
   readonly #links = new Map<NodeId, Link>();
-  readonly #open = new Set<SharedDocument>();
+  readonly #open = new Map<SharedDocument, Room>();
+  readonly #deleted = new WeakSet<Room>();
   /** The work that `stop` waits for: documents that are closing, and copies that are being deleted. */
   readonly #closing = new Set<Promise<unknown>>();
   readonly #forgetting = new Map<string, Promise<unknown>>();
@@ -34,7 +46,7 @@ export class Provider {
   #isStopping = false;
 
   constructor(parts: DocumentsParts, holders: Holders) {
-    const { clock, rng, logger, onError, entries, member } = parts;
+    const { clock, rng, logger, onError, entries, member, archive } = parts;
     this.#parts = parts;
     this.#holders = holders;
     this.store =
@@ -45,8 +57,18 @@ export class Provider {
         log: (level, message, data) => logger[level](message, data),
         onError: (error) => onError(error, 'documents'),
       });
+    this.review = new Review({
+      ...{ archive, clock, held: holders.held },
+      drop: (key) => this.#drop(key),
+      handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
+    });
+    const report = reportUnless(onError, 'removing a document', 'STOPPED');
     this.#roomParts = {
-      ...{ store: this.store, holders, clock, rng, logger, onError },
+      ...{ store: this.store, holders, archive, clock, rng, logger, onError },
+      onDeleted: (key) => void this.#drop(key).catch((error) => this.review.problems.set(key, messageOf(error))),
+      onEmpty: (key) => void this.#remove(key).catch(report),
+      onAhead: (key, problem) =>
+        problem === undefined ? this.review.add(key) : void this.review.problems.set(key, problem),
       nameOf: (node) => entries.nameOf(node),
       search: (name) => this.#search(name),
       linkTo: (peer) => this.#linkTo(peer),
@@ -57,34 +79,80 @@ export class Provider {
     this.#unsubscribe = member?.network.on('peer:connected', ({ peer }) => this.#links.get(peer)?.onConnected());
   }
 
-  async open(name: string, waitMs: number, signal: AbortSignal | undefined): Promise<SharedDocument> {
-    while (this.#forgetting.has(name)) await this.#forgetting.get(name);
-    if (this.#isStopping) throw stopped();
-    const room = this.#roomOf(name);
-    try {
-      const document = this.#asSharedDocument(name, room, await room.open(waitMs, signal));
-      if (!this.#isStopping) return document;
-      await document.close();
-      throw stopped();
-    } finally {
-      if (this.#holders.stampOf(name) === undefined) this.#rooms.delete(name);
+  async open(opening: Opening): Promise<SharedDocument> {
+    this.review.start();
+    for (;;) {
+      const { key, isDurable } = await this.#find(opening);
+      while (this.#forgetting.has(key)) await this.#forgetting.get(key);
+      if (this.#isStopping) throw stopped();
+      const room = this.#roomOf(key);
+      try {
+        const document = this.#asSharedDocument(opening, room, await room.open(opening, isDurable));
+        if (!this.#isStopping && !this.#deleted.has(room)) return document;
+        await document.close();
+      } catch (error) {
+        // After a deletion, the next generation is opened.
+        if (!this.#deleted.has(room)) throw error;
+      } finally {
+        if (this.#holders.stampOf(key) === undefined) this.#rooms.delete(key);
+      }
     }
   }
 
   async forget(name: string): Promise<boolean> {
-    while (this.#forgetting.has(name)) await this.#forgetting.get(name);
-    const room = this.#rooms.get(name);
-    if (room?.isOpen === true) {
+    const keys = [...new Set([name, ...this.#holders.keysOf(name)])];
+    if (keys.some((key) => this.#rooms.get(key)?.isOpen)) {
       throw new QuorateError('CONFLICT', `Document '${name}' is open on this node. Close it first.`, { name });
     }
-    const wasHeld = this.#holders.stampOf(name) !== undefined;
-    this.#holders.withdraw(name);
-    this.#rooms.delete(name);
-    const removing = Promise.resolve(room?.end('not held')).then(() => this.store.remove(name));
-    this.#forgetting.set(
-      name,
-      Promise.allSettled([removing]).then(() => this.#forgetting.delete(name)),
-    );
+    return (await Promise.all(keys.map((key) => this.#remove(key)))).includes(true);
+  }
+
+  async delete(name: string, options: OrderingOptions): Promise<boolean> {
+    const keys = this.#holders.keysOf(name);
+    const wasDurable = await this.#parts.archive.delete(name, options);
+    await Promise.all(keys.map((key) => this.#drop(key)));
+    return wasDurable || keys.length > 0;
+  }
+
+  async drain(): Promise<void> {
+    this.review.stop();
+    await within(this.#parts.clock, lastSendMs, Promise.allSettled(this.#rooms.values().map((room) => room.drain())));
+  }
+
+  /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */
+  async #find({ name, durable, waitMs, signal }: Opening): Promise<{ key: string; isDurable: boolean }> {
+    const { archive } = this.#parts;
+    await untilAborted(archive.whenStarted(), signal);
+    const isOfAgent = archive.isOfAgent(name);
+    let found: Standing[] | undefined;
+    if (durable) found = await archive.look([name], { signal });
+    else if (archive.isReachable()) {
+      const timeoutMs = isOfAgent ? Math.min(Math.max(waitMs, askMs), longestLookMs) : askMs;
+      found = await archive.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
+    }
+    const generation = Math.max(found?.[0]?.generation ?? 0, ...this.#holders.keysOf(name).map(generationIn));
+    return { key: keyOf(name, generation), isDurable: durable || isOfAgent || found?.[0]?.isDurable === true };
+  }
+
+  /** Closes and removes the copy of a document that was deleted. */
+  async #drop(key: string): Promise<void> {
+    const room = this.#rooms.get(key);
+    if (room !== undefined) this.#deleted.add(room);
+    const removing = this.#remove(key);
+    for (const [document, its] of [...this.#open]) if (its === room) document.destroy();
+    await removing;
+  }
+
+  async #remove(key: string): Promise<boolean> {
+    const room = this.#rooms.get(key);
+    const wasHeld = this.#holders.stampOf(key) !== undefined;
+    this.#holders.withdraw(key);
+    this.#rooms.delete(key);
+    const removing = Promise.all([this.#forgetting.get(key), room?.end('not held')]).then(() => this.store.remove(key));
+    const ended = whenSettled(removing).then(() => {
+      if (this.#forgetting.get(key) === ended) this.#forgetting.delete(key);
+    });
+    this.#forgetting.set(key, ended);
     return (await removing) || wasHeld;
   }
 
@@ -99,6 +167,7 @@ export class Provider {
 
   *problems(): Iterable<string> {
     for (const { problem } of this.#rooms.values()) if (problem !== undefined) yield problem;
+    yield* this.review.problems.values();
   }
 
   *awarenessProblems(): Iterable<string> {
@@ -112,7 +181,8 @@ export class Provider {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
-    for (const document of [...this.#open]) document.destroy();
+    this.review.stop();
+    for (const document of [...this.#open.keys()]) document.destroy();
     await Promise.all([...this.#closing, ...this.#forgetting.values()]);
     this.#unsubscribe?.();
     await Promise.all([...this.#rooms.values()].map((room) => room.end('done')));
@@ -121,7 +191,7 @@ export class Provider {
   }
 
   /** Adds the members of `SharedDocument` to the handle's `Y.Doc`. */
-  #asSharedDocument(name: string, room: Room, handle: Handle): SharedDocument {
+  #asSharedDocument({ name, durable }: Opening, room: Room, handle: Handle): SharedDocument {
     const { doc, awareness } = handle;
     let closing: Promise<void> | undefined;
     let isAwaited = false;
@@ -132,6 +202,7 @@ export class Provider {
     };
     const checkNotClosed = (): void => {
       if (closing === undefined) return;
+      if (this.#deleted.has(room)) throw deleted(name);
       throw new QuorateError('STOPPED', `Document '${name}' is closed, and later edits are not kept. Open it again.`);
     };
     const document: SharedDocument = Object.assign(doc, {
@@ -139,20 +210,20 @@ export class Provider {
       awareness,
       async saved() {
         checkNotClosed();
-        await room.saved(handle);
+        await room.saved(handle, durable);
       },
       async synced(options?: DocumentSyncOptions) {
         const { timeoutMs, signal } = checkSync(options);
         checkNotClosed();
-        await room.synced(handle, timeoutMs, signal);
+        await room.synced(handle, durable, timeoutMs, signal);
       },
       close,
       [Symbol.asyncDispose]: close,
     });
-    this.#open.add(document);
+    this.#open.set(document, room);
     doc.on('destroy', () => {
       if (!this.#open.delete(document)) return;
-      closing = room.close(handle);
+      closing = room.close(handle, durable).catch(ignoring(() => this.#deleted.has(room)));
       const closed = closing
         .catch((error) => isAwaited || this.#parts.logger.error(messageOf(error), { name }))
         .finally(() => this.#closing.delete(closed));
@@ -205,7 +276,8 @@ export class Provider {
   /** Asks the connected peers for holders. An entry that was written a moment ago may not have arrived here yet. */
   async #search(name: string): Promise<readonly NodeId[]> {
     const { member, clock, entries } = this.#parts;
-    if (member === undefined) return [];
+    // A peer that knows no generations would take a longer key for a violation.
+    if (member === undefined || Buffer.byteLength(name) > maxNameBytes) return [];
     const { network } = member;
     const isKnown = (node: NodeId): boolean => node === network.self || this.#holders.stampOf(name, node) !== undefined;
     const before = this.#holders.others(name);

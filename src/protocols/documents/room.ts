@@ -10,9 +10,12 @@ import type { DocumentChannel } from './document-channel.ts';
 import type { Frame } from './frames.ts';
 import type { Handle } from './handle.ts';
 import { storedStamp } from './holders.ts';
+import { Keeper, type KeeperParts } from './keeper.ts';
+import { nameIn } from './keys.ts';
 import type { Link } from './link.ts';
 import type { Permit } from './load-permits.ts';
 import { LoadedDocument, type LoadedDocumentParts } from './loaded-document.ts';
+import type { Opening } from './parts.ts';
 import { Peers, type PeersParts } from './peers.ts';
 import type { Session } from './session.ts';
 
@@ -21,14 +24,17 @@ const closeTimeoutMs = 2_000;
 /** What a peer is charged for a load that it causes: about the time that it takes. */
 const loadedBytesPerMs = 20_000;
 
-export interface RoomParts extends LoadedDocumentParts, PeersParts {
+export interface RoomParts extends LoadedDocumentParts, PeersParts, KeeperParts {
+  /** A durable document was closed with nothing in it, or with changes that the validators may lack. */
+  readonly onEmpty: (key: string) => void;
+  readonly onAhead: (key: string, problem: string | undefined) => void;
   readonly nameOf: (node: NodeId) => string;
   /** Resolves with the holders that other nodes know of, and this node does not yet. Never rejects. */
   readonly search: (name: string) => Promise<readonly NodeId[]>;
 }
 
 export class Room {
-  readonly #name: string;
+  readonly #key: string;
   readonly #parts: RoomParts;
   readonly #peers: Peers;
   /** Called after each decision. */
@@ -36,6 +42,10 @@ export class Room {
   #loaded: LoadedDocument | undefined;
   #loading: Promise<LoadedDocument> | undefined;
   #unloading: Promise<void> | undefined;
+  /** Set while a durable document is open. */
+  #keeper: Keeper | undefined;
+  /** Up to this position, the validators had all that was written here when the document was last closed. */
+  #handedIn: number | undefined;
   #loadProblem: string | undefined;
   /** Lets the document be in memory while it is closed. */
   #permit: Permit | undefined;
@@ -47,10 +57,10 @@ export class Room {
   #isReconcileDue = false;
   #hasEnded = false;
 
-  constructor(name: string, parts: RoomParts) {
-    this.#name = name;
+  constructor(key: string, parts: RoomParts) {
+    this.#key = key;
     this.#parts = parts;
-    this.#peers = new Peers(name, parts, this.reconcile);
+    this.#peers = new Peers(key, parts, this.reconcile);
   }
 
   get isOpen(): boolean {
@@ -63,9 +73,9 @@ export class Room {
     const { nameOf } = this.#parts;
     const apart = this.isOpen ? this.#peers.cutOffFrom() : undefined;
     if (apart !== undefined) {
-      return `Document '${this.#name}' is not shared with ${nameOf(apart)}, which is alive but cannot be reached from here, also not through a relay. Check the network between the two.`;
+      return `Document '${nameIn(this.#key)}' is not shared with ${nameOf(apart)}, which is alive but cannot be reached from here, also not through a relay. Check the network between the two.`;
     }
-    return this.#loadProblem ?? this.#peers.backoffs.error(this.#name, nameOf)?.message;
+    return this.#loadProblem ?? this.#keeper?.problem ?? this.#peers.backoffs.error(nameIn(this.#key), nameOf)?.message;
   }
 
   get awarenessProblem(): string | undefined {
@@ -80,7 +90,7 @@ export class Room {
       try {
         if (!this.#hasEnded) this.#decide();
       } catch (error) {
-        this.#parts.onError(error, `document '${this.#name}'`);
+        this.#parts.onError(error, `document '${nameIn(this.#key)}'`);
       }
       for (const watcher of [...this.#watchers]) watcher();
     });
@@ -92,15 +102,17 @@ export class Room {
     this.reconcile();
   }
 
-  async open(waitMs: number, signal: AbortSignal | undefined): Promise<Handle> {
+  async open({ waitMs, signal, durable }: Omit<Opening, 'name'>, isDurable: boolean): Promise<Handle> {
     if (this.#users === 0) this.#announce();
     this.#users += 1;
     try {
       const loaded = await untilAborted(this.#load(), signal);
-      await this.#catchUp(waitMs, signal);
+      const reading = isDurable ? this.#keep(loaded).sync(durable) : Promise.resolve();
+      const read = durable ? reading : within(this.#parts.clock, waitMs, reading);
+      await Promise.all([untilAborted(read, signal), this.#catchUp(waitMs, signal)]);
       if (this.#hasEnded) throw stopped();
       const handle = loaded.attach(this.#stamp);
-      handle.setSynced(this.#isSynced);
+      handle.setSynced(this.#showsSynced);
       return handle;
     } catch (error) {
       this.#release();
@@ -108,31 +120,35 @@ export class Room {
     }
   }
 
-  /** Resolves when the handle's changes are on disk. */
-  async saved(handle: Handle): Promise<void> {
+  /** Resolves when the handle's changes are on disk. `isRequired` is as in `Keeper.sync`. */
+  async saved(handle: Handle, isRequired: boolean): Promise<void> {
     handle.flush(true);
     const { refusal } = handle;
-    await this.#loaded?.copy.saved();
+    await Promise.all([this.#loaded?.copy.saved(), this.#keeper?.send(isRequired)]);
     if (refusal !== undefined) throw refusal;
   }
 
-  async synced(handle: Handle, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+  async synced(handle: Handle, isRequired: boolean, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { clock, nameOf } = this.#parts;
-    const text = `Document '${this.#name}' has not caught up with its holders in ${timeoutMs} ms. It keeps trying.`;
+    const text = `Document '${nameIn(this.#key)}' has not caught up with its holders in ${timeoutMs} ms. It keeps trying.`;
     using deadline = new Deadline(clock, timeoutMs, () => new QuorateError('TIMED_OUT', text, { afterMs: timeoutMs }));
     handle.flush(true);
+    const over = firstOf(deadline.signal, signal);
+    if (this.#keeper !== undefined) await untilAborted(this.#keeper.sync(isRequired), over);
     const isConfirmed = this.#confirm();
-    await this.#until(() => isConfirmed() && (this.#isSynced || !this.isOpen), firstOf(deadline.signal, signal));
-    const refusal = handle.refusal ?? this.#peers.backoffs.error(this.#name, nameOf);
+    await this.#until(() => isConfirmed() && (this.#isSynced || !this.isOpen), over);
+    const refusal = handle.refusal ?? this.#peers.backoffs.error(nameIn(this.#key), nameOf);
     if (refusal !== undefined) throw refusal;
   }
 
   /** Takes the last changes of a handle whose `Y.Doc` was destroyed. Rejects as `saved` does. */
-  async close(handle: Handle): Promise<void> {
+  async close(handle: Handle, isRequired: boolean): Promise<void> {
     const loaded = this.#loaded as LoadedDocument;
     handle.end();
     loaded.handles.delete(handle);
-    const saving = loaded.copy.saved();
+    const sending = this.#keeper?.send(isRequired);
+    const saving = Promise.all([loaded.copy.saved(), sending]);
+    if (sending !== undefined) await whenSettled(saving);
     const isConfirmed = this.#confirm();
     this.#release();
     using closing = new Deadline(this.#parts.clock, closeTimeoutMs);
@@ -143,9 +159,30 @@ export class Room {
     if (handle.refusal !== undefined) throw handle.refusal;
   }
 
-  /** Ends all sessions, and takes the document out of memory. It has no handles. */
+  /** Makes sure that the validators, whose last position is given, have all that was written here. */
+  async handIn(last: number): Promise<void> {
+    if (this.isOpen) {
+      const keeper = this.#loaded && this.#keep(this.#loaded);
+      if (keeper?.position !== last) await keeper?.sync(false);
+      return;
+    }
+    this.#handedIn ??= await this.#parts.store.positionOf(this.#key);
+    // A lower position is that of a restored backup.
+    if (this.#hasEnded || (this.#handedIn !== undefined && this.#handedIn <= last)) return;
+    await this.close(await this.open({ waitMs: 0, durable: true }, true), true);
+  }
+
+  /** Sends the changes of all handles to the validators. */
+  async drain(): Promise<void> {
+    for (const handle of this.#loaded?.handles ?? []) handle.flush();
+    await this.#keeper?.send(false);
+  }
+
+  /** Ends all sessions, and takes the document out of memory. Its handles must be closed in this tick. */
   async end(reason: 'done' | 'not held'): Promise<void> {
     this.#hasEnded = true;
+    this.#keeper?.stop();
+    this.#keeper = undefined;
     for (const session of this.#peers.sessions()) session.leave(reason);
     this.#peers.stop();
     this.reconcile();
@@ -154,14 +191,29 @@ export class Room {
     await this.#unloading;
   }
 
+  /** An empty copy says nothing until the validators have answered. */
+  get #showsSynced(): boolean {
+    return this.#isSynced && !(this.#keeper?.hasRead === false && this.#isEmpty);
+  }
+
+  get #isEmpty(): boolean {
+    return this.#loaded?.copy.isEmpty === true;
+  }
+
+  #keep({ copy }: LoadedDocument): Keeper {
+    if (this.#hasEnded) throw stopped();
+    this.#keeper ??= new Keeper(this.#key, copy, this.#parts, this.reconcile);
+    return this.#keeper;
+  }
+
   #announce(): void {
     const { holders, rng, search } = this.#parts;
     const stamp = 1 + rng.below(2 ** 32 - 1);
-    holders.announce(this.#name, stamp);
+    holders.announce(this.#key, stamp);
     this.#stamp = stamp;
     this.#isSynced = false;
     this.#peers.onOpened();
-    const searching = search(this.#name).then((found) => {
+    const searching = search(this.#key).then((found) => {
       if (this.#search !== searching) return;
       this.#search = undefined;
       this.#peers.fetch(found);
@@ -172,8 +224,15 @@ export class Room {
 
   #release(): void {
     this.#users -= 1;
-    if (this.#users === 0 && !this.#hasEnded) this.#parts.holders.announce(this.#name, storedStamp);
     this.reconcile();
+    if (this.#users > 0 || this.#hasEnded) return;
+    this.#parts.holders.announce(this.#key, storedStamp);
+    const keeper = this.#keeper;
+    this.#keeper = undefined;
+    this.#handedIn = keeper?.position;
+    keeper?.stop();
+    if (keeper !== undefined && this.#isEmpty) this.#parts.onEmpty(this.#key);
+    else if (keeper !== undefined && this.#handedIn === undefined) this.#parts.onAhead(this.#key, keeper.problem);
   }
 
   /** Waits until the document has caught up, or no peer has sent anything for `waitMs`. */
@@ -225,7 +284,7 @@ export class Room {
       this.#dropTicket();
       if (loaded === undefined) return;
       this.#isSynced = this.#peers.keepLinked(loaded) && this.#search === undefined;
-      for (const handle of [...loaded.handles]) handle.setSynced(this.#isSynced);
+      for (const handle of [...loaded.handles]) handle.setSynced(this.#showsSynced);
       return;
     }
     const delivery = this.#peers.deliveryLink();
@@ -244,13 +303,13 @@ export class Room {
       if (!isOutbound) link.charge(copy.bytes / loadedBytesPerMs);
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return;
-      this.#parts.logger.error(this.#loadProblem ?? messageOf(error), { name: this.#name });
+      this.#parts.logger.error(this.#loadProblem ?? messageOf(error), { name: this.#key });
       if (isOutbound) this.#peers.backoffs.add(link.peer, 'unreadable', 'us', this.#parts.clock.now());
     }
   }
 
   #load(): Promise<LoadedDocument> {
-    this.#loading ??= LoadedDocument.load(this.#name, this.#parts, this.#peers)
+    this.#loading ??= LoadedDocument.load(this.#key, this.#parts, this.#peers)
       .then(
         (loaded) => {
           this.#loadProblem = undefined;
@@ -259,7 +318,7 @@ export class Room {
         },
         (error) => {
           this.#loading = undefined;
-          this.#loadProblem = `Document '${this.#name}' cannot be loaded: ${messageOf(error)}`;
+          this.#loadProblem = `Document '${nameIn(this.#key)}' cannot be loaded: ${messageOf(error)}`;
           for (const session of this.#peers.sessions()) session.leave('unreadable');
           throw error;
         },

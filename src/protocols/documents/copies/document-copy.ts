@@ -3,12 +3,18 @@ import type * as Y from 'yjs';
 import type { GuardedDocument, Outcome } from '../../../crdt/documents/guarded-document.ts';
 import type { ChunkStore } from '../../../storage/chunk-store.ts';
 import { appendUpdates, type Content, type Extent, writeSnapshot } from '../../../storage/document-records.ts';
+import { writePosition } from './positions.ts';
 
 export interface DocumentCopy {
   readonly doc: Y.Doc;
   /** The size that `maxBytes` limits. This node's own edits can take it beyond that, and other nodes then refuse them. */
   readonly bytes: number;
   readonly maxBytes: number;
+  /** True if nobody has written to it. */
+  readonly isEmpty: boolean;
+  /** The validators' updates up to this position are exactly this copy. Any change makes it undefined. */
+  readonly position: number | undefined;
+  notePosition(position: number): void;
   /** Applies an update (V1) from outside, whole or not at all. Never throws. */
   apply(update: Uint8Array, origin: unknown): Outcome;
   /** Returns what a document with this state vector lacks, or undefined if the vector is malformed. */
@@ -33,6 +39,7 @@ export class StoredCopy implements DocumentCopy {
   readonly name: string;
   readonly doc: Y.Doc;
   readonly maxBytes: number;
+  position: number | undefined;
   readonly #guarded: GuardedDocument;
   readonly #store: CopyStore;
   /** Undefined if the next write is a snapshot. Updates are then not queued, which bounds the queue. */
@@ -54,6 +61,10 @@ export class StoredCopy implements DocumentCopy {
     this.doc.on('update', this.#onUpdate);
   }
 
+  get isEmpty(): boolean {
+    return this.doc.store.clients.size === 0 && this.#guarded.stranded.length === 0;
+  }
+
   get bytes(): number {
     return this.#guarded.bytes;
   }
@@ -64,6 +75,12 @@ export class StoredCopy implements DocumentCopy {
 
   diff(stateVector?: Uint8Array): Uint8Array | undefined {
     return stateVector === undefined ? this.#guarded.snapshot() : this.#guarded.diff(stateVector);
+  }
+
+  notePosition(position: number): void {
+    if (position === this.position) return;
+    this.position = position;
+    this.#store.onChange(this);
   }
 
   saved(): Promise<void> {
@@ -104,15 +121,17 @@ export class StoredCopy implements DocumentCopy {
     if (this.#extent === undefined || hasShrunk) {
       this.#extent = writeSnapshot(store, this.name, this.#guarded.snapshot(), this.#guarded.stranded);
       this.#peakBytes = bytes;
-    } else {
+    } else if (this.#queue.length > 0) {
       this.#extent = appendUpdates(store, this.name, this.#extent, this.#queue);
       this.#peakBytes = Math.max(this.#peakBytes, bytes);
     }
+    writePosition(store, this.name, this.position);
     this.#queue = [];
     this.#queuedBytes = 0;
   }
 
   readonly #onUpdate = (update: Uint8Array): void => {
+    this.position = undefined;
     this.#queue.push(update);
     this.#queuedBytes += update.length;
     if (this.#extent === undefined || this.#isLogOver(1, minLogBytes)) this.rewrite();

@@ -20,6 +20,7 @@ import {
   type StoredDocument,
 } from '../../../storage/document-records.ts';
 import { type CopyStore, type DocumentCopy, StoredCopy } from './document-copy.ts';
+import { forgetPositions, readPosition, writePosition } from './positions.ts';
 
 export interface DocumentStoreParts {
   /** Default: a store in memory. */
@@ -92,11 +93,12 @@ export class DocumentStore {
     const load = async (): Promise<StoredCopy | undefined> => {
       const former = this.#unwritten.get(name);
       const stored = former
-        ? { ...former.content(), extent: undefined, isDamaged: false }
-        : await this.#use((store) => readDocument(store, name));
+        ? { ...former.content(), extent: undefined, isDamaged: false, position: former.position }
+        : await this.#use((store) => ({ ...readDocument(store, name), position: readPosition(store, name) }));
       this.#checkRunning();
       if (!isAwaited) return undefined;
       const copy = this.#load(name, doc, stored);
+      if (!stored.isDamaged && stored.whole.length > 0) copy.position = stored.position;
       this.#open.set(name, copy);
       if (stored.extent === undefined && (stored.isDamaged || stored.whole.length > 0)) copy.rewrite();
       return copy;
@@ -110,12 +112,25 @@ export class DocumentStore {
     }
   }
 
+  /** Returns the `position` of a copy without loading it. */
+  async positionOf(name: string): Promise<number | undefined> {
+    this.#checkRunning();
+    const read = async (): Promise<number | undefined> => {
+      const copy = this.#unwritten.get(name);
+      return copy ? copy.position : this.#use((store) => readPosition(store, name));
+    };
+    return this.#unlessHung(this.#enqueue(read));
+  }
+
   /** Deletes this node's copy of a closed document. Returns whether there was one. */
   async remove(name: string): Promise<boolean> {
     this.#checkRunning();
     this.#checkClosed(name);
     const remove = async (): Promise<boolean> => {
-      const wasStored = await this.#use((store) => removeDocument(store, name));
+      const wasStored = await this.#use((store) => {
+        writePosition(store, name, undefined);
+        return removeDocument(store, name);
+      });
       return this.#unwritten.delete(name) || wasStored;
     };
     return this.#unlessHung(this.#enqueue(remove));
@@ -225,6 +240,7 @@ export class DocumentStore {
       this.#store ??= await this.#openStore(this.#isDamaged);
       if (this.#isDamaged) {
         this.#isDamaged = false;
+        forgetPositions(this.#store);
         // The repair may have dropped records of any document.
         for (const copy of [...this.#unwritten.values(), ...this.#open.values()]) if (copy?.bytes) copy.rewrite();
       }

@@ -1,0 +1,125 @@
+/** The validators, as documents and the deletion of agents use them. */
+import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
+import { encodePayload } from '../../base/encoding/payload.ts';
+import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { isReleased, parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
+import type { CommandClient } from '../../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import type { Appended, DocumentArchive, Standing, UpdatesPage, Write } from '../../protocols/documents/archive.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { OwnedResources } from '../context.ts';
+import { kindOfId } from '../sleep/kinds.ts';
+import { hasQuorum } from '../sleep/waker.ts';
+import { kindKey, specKey } from '../supervision/entries.ts';
+import { appended, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
+import { idsAbove } from './store.ts';
+
+export interface ArchiveParts {
+  readonly status: () => OrderingStatus;
+  /** Documents are made before coordination. */
+  readonly client: () => CommandClient;
+  readonly entries: Pick<SharedEntries, 'of' | 'self' | 'nodes'>;
+  readonly clock: Clock;
+}
+
+/** How long a node that has joined may take to see its validators. */
+const startingMs = 1_000;
+
+export class OrderedDocuments implements DocumentArchive {
+  readonly #parts: ArchiveParts;
+  #startedBy = 0;
+
+  constructor(parts: ArchiveParts) {
+    this.#parts = parts;
+  }
+
+  readonly resources: OwnedResources = {
+    delete: (id, options) => this.#disown(id, 'agent', options),
+    deleteAll: async (prefix, options) => void (await this.#disown(prefix, 'prefix', options)),
+  };
+
+  isReachable(): boolean {
+    return hasQuorum(this.#parts.status());
+  }
+
+  onJoined(): void {
+    this.#startedBy = this.#parts.clock.now() + startingMs;
+  }
+
+  async whenStarted(): Promise<void> {
+    const { clock, entries, status } = this.#parts;
+    const isOffline = (): boolean => entries.nodes().length <= 1 && !status().validators.includes(entries.self);
+    while (clock.now() < this.#startedBy && !this.isReachable() && !isOffline()) await pause(clock, 20);
+  }
+
+  isOfAgent(name: string): boolean {
+    return [kindKey(kindOfId(name)), ...idsAbove(name).map(specKey)].some(
+      (key) => this.#parts.entries.of(key).size > 0,
+    );
+  }
+
+  async look(all: readonly string[], options?: OrderingOptions): Promise<Standing[]> {
+    const found: Standing[] = [];
+    for (let at = 0; at < all.length; at += maxLooked) {
+      const query = { kind: 'documents.look', names: all.slice(at, at + maxLooked) };
+      found.push(...parseReply(standings, unwrap(await this.#parts.client().query(query, options))));
+    }
+    return found;
+  }
+
+  async read(name: string, after: number): Promise<UpdatesPage> {
+    const client = this.#parts.client();
+    for (;;) {
+      const page = parseReply(updatesPage, unwrap(await client.query({ kind: 'documents.read', name, after })));
+      const loading = page.updates.map((stored) => client.loadValue<Uint8Array>(stored));
+      // A snapshot or a deletion may have released a large one.
+      const updates = await Promise.all(loading).catch(ignoring(isReleased));
+      if (updates !== undefined) return { ...page, updates };
+    }
+  }
+
+  async append(write: Write): Promise<Appended | undefined> {
+    return parseReply(appended, await this.#write('documents.append', write, 'new'));
+  }
+
+  async compact(write: Write): Promise<void> {
+    await this.#write('documents.compact', write, 'open');
+  }
+
+  async delete(name: string, options: OrderingOptions): Promise<boolean> {
+    return parseReply(
+      v.boolean(),
+      unwrap(await this.#parts.client().repeat({ kind: 'documents.delete', name }, options)),
+    );
+  }
+
+  onDeleted(listener: (prefix: string) => void): () => void {
+    const onEvent = (prefix: unknown): void => listener(String(prefix));
+    return this.#parts.client().subscribe(deletionsTopic, { onEvent, onGap: () => listener('') });
+  }
+
+  /** An update that is applied twice changes nothing, so it may be repeated. */
+  async #write(kind: string, write: Write, need: 'new' | 'open'): Promise<unknown> {
+    const update = encodePayload(write.update, maxLargeValueBytes);
+    return unwrap(await this.#parts.client().repeat({ kind, ...write, update }, { need }));
+  }
+
+  async #disown(name: string, scope: 'agent' | 'prefix', options: OrderingOptions): Promise<boolean> {
+    if (name.length > maxNameLength) return false;
+    let hadAny = false;
+    let after: string | undefined;
+    do {
+      const command = { kind: 'documents.disown', name, scope, after };
+      // Validators that do not know the command keep no documents.
+      const answer = await this.#parts.client().repeat(command, options).catch(ignoring('WRONG_VERSION'));
+      const page = answer && parseReply(disowned, unwrap(answer));
+      hadAny ||= page !== undefined && page.deleted > 0;
+      after = page?.next;
+    } while (after !== undefined);
+    return hadAny;
+  }
+}

@@ -1,0 +1,57 @@
+/** What documents need from the validators. */
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
+
+export interface Standing {
+  /** Rises with each deletion. A copy of a lower generation is void. */
+  readonly generation: number;
+  /** The position of the last update, or 0. */
+  readonly last: number;
+  readonly isDurable: boolean;
+}
+
+export interface UpdatesPage extends Pick<Standing, 'generation' | 'last'> {
+  /** It is 0 if the position that was asked for is gone. */
+  readonly after: number;
+  readonly through: number;
+  readonly updates: readonly Uint8Array[];
+}
+
+export interface Write {
+  readonly name: string;
+  readonly generation: number;
+  readonly after: number;
+  readonly update: Uint8Array;
+}
+
+export interface Appended {
+  readonly previous: number;
+  readonly position: number;
+  /** What the document now takes. */
+  readonly bytes: number;
+}
+
+export interface DocumentArchive {
+  isReachable(): boolean;
+  /** Resolves when `isReachable` can be believed, which takes a moment after the start. */
+  whenStarted(): Promise<void>;
+  /** Whether the name belongs to an agent, as far as this node can tell by itself. */
+  isOfAgent(name: string): boolean;
+  look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]>;
+  read(name: string, after: number): Promise<UpdatesPage>;
+  /** Resolves with undefined if the generation or the position is gone. */
+  append(write: Write): Promise<Appended | undefined>;
+  compact(write: Write): Promise<void>;
+  delete(name: string, options: OrderingOptions): Promise<boolean>;
+  /** Tells the start of names that may have been deleted. */
+  onDeleted(listener: (prefix: string) => void): () => void;
+}
+
+/** The validators are away, or cannot keep documents yet. */
+export const unavailable = [
+  'NO_QUORUM',
+  'NO_VALIDATORS',
+  'UNKNOWN_OUTCOME',
+  'REJECTED',
+  'WRONG_VERSION',
+  'STOPPED',
+] as const;

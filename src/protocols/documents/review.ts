@@ -1,0 +1,110 @@
+/**
+ * Compares this node's copies with what the validators know: at the start, after a deletion, and from time to time.
+ * So a node that was away drops what was deleted, and hands in what it wrote meanwhile.
+ */
+import { isOneOf } from '../../base/catching.ts';
+import { messageOf } from '../../base/errors.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { type DocumentArchive, type Standing, unavailable } from './archive.ts';
+import { generationIn, nameIn } from './keys.ts';
+
+/** The pause between two reviews of all copies, which grows with their number, and that after a failure. */
+const reviewMs = { least: 30_000, perCopy: 30, again: 2_000 };
+
+export interface ReviewParts {
+  readonly archive: DocumentArchive;
+  readonly clock: Clock;
+  readonly held: ReadonlySet<string>;
+  readonly drop: (key: string) => Promise<void>;
+  /** Makes sure that the validators, whose last position is given, have all of a durable copy. */
+  readonly handIn: (key: string, last: number) => Promise<void>;
+}
+
+export class Review {
+  /** Why copies could not be dropped or handed in, by key. */
+  readonly problems = new Map<string, string>();
+  readonly #parts: ReviewParts;
+  readonly #due = new Set<string>();
+  readonly #soon: Alarm;
+  readonly #regular: Alarm;
+  #unsubscribe: (() => void) | undefined;
+  #isRunning = false;
+  #hasStopped = false;
+
+  constructor(parts: ReviewParts) {
+    this.#parts = parts;
+    this.#soon = new Alarm(parts.clock, () => void this.#run());
+    this.#regular = new Alarm(parts.clock, () => this.#addAll(''));
+  }
+
+  /** Idempotent. */
+  start(): void {
+    if (this.#unsubscribe !== undefined || this.#hasStopped) return;
+    this.#unsubscribe = this.#parts.archive.onDeleted((prefix) => this.#addAll(prefix));
+    this.#addAll('');
+  }
+
+  add(key: string, inMs: number = reviewMs.again): void {
+    this.#due.add(key);
+    this.#runIn(inMs);
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    this.#unsubscribe?.();
+    this.#soon.cancel();
+    this.#regular.cancel();
+  }
+
+  #addAll(prefix: string): void {
+    const { held, clock } = this.#parts;
+    for (const key of [...held, ...this.problems.keys()]) if (key.startsWith(prefix)) this.add(key, 0);
+    this.#regular.setBy(clock.now() + Math.max(reviewMs.least, held.size * reviewMs.perCopy));
+  }
+
+  #runIn(ms: number): void {
+    if (!this.#hasStopped) this.#soon.setBy(this.#parts.clock.now() + ms);
+  }
+
+  async #run(): Promise<void> {
+    const { archive, drop, handIn } = this.#parts;
+    if (this.#isRunning || !archive.isReachable()) return this.#runIn(reviewMs.again);
+    const keys = [...this.#due];
+    this.#due.clear();
+    this.#isRunning = true;
+    await this.#attempt(keys, async () => {
+      const standings = await archive.look(keys.map(nameIn));
+      const durable = new Map<string, number>();
+      for (const [index, key] of keys.entries()) {
+        const { generation, last, isDurable } = standings[index] as Standing;
+        if (generation > generationIn(key)) await this.#settle(key, () => drop(key));
+        else if (isDurable || archive.isOfAgent(nameIn(key))) durable.set(key, last);
+        else this.problems.delete(key);
+      }
+      for (const [key, last] of durable) {
+        if (this.#hasStopped || !archive.isReachable()) this.add(key);
+        else await this.#settle(key, () => handIn(key, last));
+      }
+    });
+    this.#isRunning = false;
+  }
+
+  #settle(key: string, work: () => Promise<void>): Promise<void> {
+    return this.#attempt([key], () => work().then(() => void this.problems.delete(key)));
+  }
+
+  /** The next review repeats what fails. */
+  async #attempt(keys: readonly string[], work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (isOneOf(error, ...unavailable)) return;
+      for (const key of keys)
+        this.problems.set(
+          key,
+          `This node's copy of document '${nameIn(key)}' differs from the validators': ${messageOf(error)}`,
+        );
+    }
+  }
+}
