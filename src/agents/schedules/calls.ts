@@ -7,6 +7,7 @@ import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { isNonRetryable } from '../../base/thrown.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -166,15 +167,29 @@ export class AgentCaller {
         signal,
       });
     } catch (error) {
-      if (isAlarm && task.failures + 1 === quickAttempts)
-        this.#parts.logger.warn(`An alarm of '${agent}' keeps failing. ${messageOf(error)}`, { agent, method });
-      if (!isQuorateError(error, 'HANDLER_FAILED') || (isAlarm && !(await this.#isOvertaken(task)))) throw error;
-      await task.fail(error, { retry: false });
+      if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method }, error);
+      else if (isQuorateError(error, 'HANDLER_FAILED')) await task.fail(error, { retry: false });
+      else throw error;
     } finally {
       if (this.#calls.get(task.key) === withdrawn) this.#calls.delete(task.key);
       if (isAlarm && task.failures > 0) this.#checkIn(againMs);
     }
     return undefined;
+  }
+
+  async #failAlarm(task: Task, call: Pick<Call, 'agent' | 'method'>, error: unknown): Promise<void> {
+    const { logger, coordination } = this.#parts;
+    const warn = (what: string): void => logger.warn(`An alarm of '${call.agent}' ${what}. ${messageOf(error)}`, call);
+    const isFinal = isNonRetryable(error);
+    if (isFinal) warn('has failed with an error that forbids another attempt');
+    else if (task.failures + 1 === quickAttempts) warn('keeps failing');
+    const retry = !isFinal && !(isQuorateError(error, 'HANDLER_FAILED') && (await this.#isOvertaken(task)));
+    await task.fail(error, { retry });
+    if (!retry || task.failures + 1 < quickAttempts) return;
+    // A task has a last attempt, and an alarm has none.
+    const queue = coordination.tasks(this.#queue);
+    if ((await queue.get(task.key))?.state === 'failed' && (await queue.retry(task.key)))
+      warn(`has failed ${task.failures + 1} times, and begins again`);
   }
 
   /** Whether the next tick of a recurring alarm comes before this call's next attempt, for which it would be skipped. */

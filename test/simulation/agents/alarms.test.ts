@@ -1,5 +1,5 @@
 /** Alarms, while their agents sleep, move, die and are deleted. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { AgentContext, AlarmOptions, CallContext, Mesh } from '../../../src/index.ts';
 import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 
@@ -138,6 +138,21 @@ it('a handler that throws is called again and shows in health, until its alarm i
   expect([await get().delete('fail'), await stored()]).toEqual([true, []]);
   await mesh.advance(140_000);
   expect([log.length, findings()]).toEqual([8, []]);
+});
+
+it('a call that has used up its attempts is logged, begins again, and stays in health', async () => {
+  const logger = { debug() {}, info() {}, warn: vi.fn(), error: vi.fn() };
+  await using scene = await clocks({ nodes: [{ logger }, {}] });
+  const { mesh, caller, set, log, stored } = scene;
+  await set('ring', { delayMs: 0, input: 'wakes the worker' });
+  // The attempts of a real one last for weeks.
+  const call = { key: 'short', input: { agent: 'clock/ada', method: 'fail' }, attempts: 5, backoffMs: 1_000 };
+  await caller.coordination.tasks('quorate/alarms').add(call);
+  caller.health();
+  await mesh.advance(27_000);
+  expect([log.filter((line) => line === 'fails').length, await stored()]).toEqual([9, ['waiting']]);
+  expect(caller.health().findings.map(({ check }) => check)).toContain('alarms');
+  expect(logger.warn.mock.calls.join()).toContain('has failed 5 times, and begins again');
 });
 
 it('the pauses of a recurring alarm that fails do not outgrow its interval', async () => {
