@@ -1,6 +1,8 @@
 /** `quorate/ai-sdk`: connects the AI SDK to a mesh. Needs the package `ai`, version 7. */
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
+export { chatAgent } from './integrations/ai-sdk/chat/chat-agent.ts';
+export type { ChatAgent, ChatAgentOptions, ChatContext, ChatSettings } from './integrations/ai-sdk/chat/types.ts';
 export { chatStreams } from './integrations/ai-sdk/chat-streams.ts';
 export type { ChatStreams, ChatStreamsOptions } from './integrations/ai-sdk/chats.ts';
 export { type DurableOptions, durable } from './integrations/ai-sdk/durable.ts';

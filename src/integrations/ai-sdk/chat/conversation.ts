@@ -1,0 +1,93 @@
+/** The agent of one chat. A turn is a durable call, which adds its question and its answer to a list. */
+import type { UIMessage } from 'ai';
+import * as v from 'valibot';
+import { ignoring, whenSettled } from '../../../base/catching.ts';
+import { checked } from '../../../base/checks/arguments.ts';
+import { type AgentContext, durable, type Flow } from '../../../index.ts';
+import { answer } from './answer.ts';
+import { answerName, changesName, LiveAnswer, retention } from './live.ts';
+import { stopError, stoppable } from './stopping.ts';
+import { type Ending, type History, idFrom, type Opening, opened, openingOf, serverTurn, type Turn } from './turns.ts';
+import type { ChatContext, ChatSettings } from './types.ts';
+
+export interface ChatState {
+  /** How the latest turn ended. */
+  ending?: Ending;
+  /** If it failed: the answer that it began with, from which a rerun begins again. */
+  failed?: { readonly id: string; readonly answer: UIMessage } | undefined;
+}
+
+export type SettingsOf = (context: ChatContext) => ChatSettings | PromiseLike<ChatSettings>;
+
+const notText = 'must be the text of a message';
+export const textArgument = v.object({ text: v.pipe(v.string(notText), v.regex(/\S/, notText)) });
+
+export function conversation(context: AgentContext<ChatState>, settingsOf: SettingsOf, promptTurns: number) {
+  const { id, kind, lists, streams, alarms, keepAwake } = context;
+  const state = context.state as ChatState;
+  const history = lists.get<UIMessage>('messages');
+  const changes = streams.get(changesName, retention);
+  /** By run. A stop may come before its turn begins. */
+  const stops = new Map<string, AbortController>();
+
+  function stopOf(run: string): AbortController {
+    const stop = stops.get(run) ?? new AbortController();
+    stops.set(run, stop);
+    return stop;
+  }
+
+  /** A turn that fails returns too. If it threw, the history would lose its question, and the tools that it has run. */
+  async function take(flow: Flow, turn: Turn): Promise<Ending> {
+    const opening: Opening | string =
+      state.failed?.id === turn.id
+        ? { at: history.length - 1, messages: [], answer: JSON.parse(JSON.stringify(state.failed.answer)) }
+        : await openingOf(history, turn);
+    if (typeof opening === 'string') return { type: 'error', errorText: opening };
+    history.truncate(opening.at);
+    history.push(...opening.messages);
+    const live = new LiveAnswer(streams.get(answerName(flow.id), retention), flow, opening.answer);
+    keepAwake(live.written);
+    keepAwake(changes.append(null).catch(ignoring(() => flow.signal.aborted)));
+    const { message, ending } = await answer({
+      flow: stoppable(flow, stopOf(flow.id).signal),
+      id: turn.id,
+      settings: () => settingsOf({ id, key: id.slice(kind.length + 1), alarms }),
+      earlier: await history.slice(Math.max(0, history.length - 1 - 2 * promptTurns)),
+      before: opening.answer,
+      show: (chunk) => live.push(chunk),
+      report: (error) => keepAwake(Promise.reject(error)),
+    });
+    live.push(ending);
+    history.push(message);
+    state.ending = ending;
+    state.failed = ending.type === 'error' ? { id: turn.id, answer: opening.answer } : undefined;
+    await whenSettled(live.written);
+    stops.delete(flow.id);
+    return ending;
+  }
+
+  return {
+    turn: durable(take),
+    send: durable(async (flow, text: string) => {
+      checked(textArgument, { text });
+      // In a step, so that a rerun is the same turn.
+      return take(flow, serverTurn(await flow.step('id', () => idFrom(flow.id)), text));
+    }),
+    stop(runs: readonly string[]): void {
+      for (const run of runs) stopOf(run).abort(stopError());
+    },
+    async messages({ last, open }: { last: number; open: readonly Turn[] }): Promise<readonly UIMessage[]> {
+      let shown: History = history;
+      for (const turn of open) {
+        const opening = await openingOf(shown, turn);
+        if (typeof opening !== 'string') shown = opened(shown, opening);
+      }
+      return shown.slice(-last);
+    },
+    async latest(): Promise<{ message: UIMessage; ending: Ending } | undefined> {
+      const { ending } = state;
+      const [message] = await history.slice(-1);
+      return message && ending && { message, ending: { ...ending } };
+    },
+  };
+}

@@ -1,0 +1,94 @@
+/** Reads the POST of `useChat`. Only its last message counts, and of that only what a user may say. */
+import { randomUUID } from 'node:crypto';
+import type { UIMessage } from 'ai';
+import * as v from 'valibot';
+import { attempt } from '../../../base/catching.ts';
+import { idFrom, stepsIn, type Turn, type Wish } from './turns.ts';
+
+/** By default a page sends its whole history. */
+const maxBodyBytes = 64 * 1024 * 1024;
+
+const id = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
+const body = v.object({
+  messages: v.optional(v.custom<unknown[]>(Array.isArray)),
+  message: v.optional(v.unknown()),
+  trigger: v.optional(v.picklist(['submit-message', 'regenerate-message'])),
+  messageId: v.nullish(id),
+});
+// A link or a provider's reference would be read with the server's rights, in every later turn.
+const dataUrl = v.pipe(v.string(), v.regex(/^data:[^,]*;base64,/, 'must be a data URL'));
+const userPart = v.variant('type', [
+  v.object({ type: v.literal('text'), text: v.string() }),
+  v.object({ type: v.literal('file'), mediaType: id, filename: v.optional(v.string()), url: dataUrl }),
+]);
+const message = v.variant('role', [
+  v.object({
+    id,
+    role: v.literal('user'),
+    metadata: v.optional(v.unknown()),
+    parts: v.pipe(
+      v.array(userPart),
+      v.filterItems((part) => part.type !== 'text' || part.text.trim() !== ''),
+      v.minLength(1, 'must have text or a file'),
+    ),
+  }),
+  v.object({ id, role: v.literal('assistant'), parts: v.array(v.looseObject({ type: v.string() })) }),
+]);
+const toolCallId = v.string();
+const reply = v.variant('state', [
+  v.object({
+    toolCallId,
+    state: v.literal('approval-responded'),
+    approval: v.object({ id: v.string(), approved: v.boolean(), reason: v.optional(v.string()) }),
+  }),
+  v.object({ toolCallId, state: v.literal('output-available'), output: v.optional(v.unknown(), null) }),
+  v.object({ toolCallId, state: v.literal('output-error'), errorText: v.string() }),
+]);
+
+/** `useChat` shows the text as the message of its error. */
+export const refusal = (status: number, text: string, headers: Record<string, string> = {}): Response =>
+  new Response(text, { status, headers });
+
+export async function turnIn(request: Request, maxMessageBytes: number): Promise<Turn | Response> {
+  // A form on another site can post plain text with the user's cookies, but not JSON.
+  if (request.headers.has('origin') && !/^application\/json\b/i.test(request.headers.get('content-type') ?? '')) {
+    return refusal(415, 'The content type must be application/json.');
+  }
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of request.body ?? []) {
+    bytes += piece.length;
+    if (bytes > maxBodyBytes) return refusal(413, 'The request is too large. Send only the last message.');
+    pieces.push(piece);
+  }
+  const wish = wishIn(attempt(() => JSON.parse(Buffer.concat(pieces).toString()), SyntaxError));
+  if (typeof wish === 'string') return refusal(400, wish);
+  const text = attempt(() => JSON.stringify(wish), RangeError);
+  if (text === undefined || Buffer.byteLength(text) > maxMessageBytes) {
+    return refusal(413, `The message is too large. It may have ${maxMessageBytes} bytes.`);
+  }
+  // A question or an approval that is sent twice is one turn. To regenerate twice is to want two answers.
+  return { ...wish, id: idFrom(wish.kind === 'ask' || wish.kind === 'reply' ? text : randomUUID()) };
+}
+
+/** Returns what the page wants, or what is wrong with its request. */
+export function wishIn(json: unknown): Wish | string {
+  if (!v.is(body, json)) return 'The body must be the JSON that useChat sends, with `messages` or `message`.';
+  const parsed = v.safeParse(message, json.message ?? json.messages?.at(-1), { abortEarly: true });
+  if (!parsed.success) {
+    const [issue] = parsed.issues;
+    return `The last message is not valid: ${v.getDotPath(issue) ?? 'message'}: ${issue.message.slice(0, 200)}.`;
+  }
+  const last = parsed.output;
+  const question = last.role === 'user' ? (last as UIMessage) : undefined;
+  const messageId = json.messageId ?? undefined;
+  if (json.trigger === 'regenerate-message') {
+    return { kind: 'regenerate', messageId: last.id, question, isLatest: messageId === undefined };
+  }
+  if (question !== undefined)
+    return messageId === undefined ? { kind: 'ask', question } : { kind: 'edit', messageId, question };
+  const step = last.parts.slice(last.parts.findLastIndex(({ type }) => type === 'step-start') + 1);
+  const replies = step.flatMap((part) => (v.is(reply, part) ? [v.parse(reply, part)] : []));
+  if (replies.length === 0) return "The last message must be the user's, or answer a tool call.";
+  return { kind: 'reply', messageId: last.id, steps: stepsIn(last.parts), replies };
+}

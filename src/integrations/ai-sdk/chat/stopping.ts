@@ -1,0 +1,32 @@
+/**
+ * Stops a turn by failing its steps. The SDK is not aborted: it would end the loop at a point that the journal does not
+ * have, and a replay would make other calls.
+ */
+import { untilAborted } from '../../../base/runtime/waiting.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
+import { type Flow, NonRetryableError, type StepContext } from '../../../index.ts';
+
+export const stoppedText = 'The user stopped the answer. A call that had begun may have taken effect.';
+
+export const stopError = (): Error => new NonRetryableError(stoppedText);
+
+/** Also knows the error when it comes from the journal. */
+export const isStop = (error: unknown): boolean =>
+  [error, fieldOf(error, 'cause')].some((one) => fieldOf(one, 'message') === stoppedText);
+
+export function stoppable(flow: Flow, stop: AbortSignal): Flow {
+  const or = (given: AbortSignal | undefined): AbortSignal => AbortSignal.any(given ? [given, stop] : [stop]);
+  const changed: Pick<Flow, 'step' | 'sleep'> & { replay(): Promise<void> } = {
+    step(name, run, options) {
+      const attempt = (step: StepContext) => {
+        stop.throwIfAborted();
+        return untilAborted(Promise.resolve(run(step)), or(undefined));
+      };
+      return flow.step(name, attempt, { ...options, signal: or(options?.signal) });
+    },
+    sleep: (ms, options) => flow.sleep(ms, { signal: or(typeof options === 'object' ? options.signal : undefined) }),
+    // A replay would take back the text of the call that was stopped.
+    replay: async () => (stop.aborted ? undefined : flow.replay()),
+  };
+  return Object.setPrototypeOf(changed, flow);
+}
