@@ -11,7 +11,7 @@ const key = crypto.randomUUID();
 const chat = mesh.agents.get<Chat>('chat', key);
 const turn = { id: 'first', question: 'Who keeps the light?' };
 console.log(`> ${turn.question}`);
-await chat.ask(turn);
+const run = await chat.ask.start(turn);
 
 let words: string[] = [];
 let restarts = 0;
@@ -36,9 +36,7 @@ function killAnswering(): void {
   process.kill(pid, 'SIGKILL');
 }
 
-// The agent saves the answer just after the stream has ended.
-let history = await chat.history();
-while (history[0]?.answer === undefined) history = await chat.history();
-assert.deepEqual(history, [{ ...turn, answer: words.join('') }]);
+await run.result();
+assert.deepEqual(await chat.history(), [{ ...turn, answer: words.join('') }]);
 assert.ok(restarts > 0);
 console.log('\n[The history has the question once, and the whole answer.]');

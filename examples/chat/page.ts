@@ -51,7 +51,7 @@ get('form').onsubmit = async (event) => {
   const turn = { id: crypto.randomUUID(), question: input.value };
   input.value = '';
   send.disabled = true;
-  await show(turn, chat.ask(turn, repeatable()));
+  await show(turn, chat.ask.start(turn, { idempotencyKey: turn.id }));
   send.disabled = false;
 };
 
