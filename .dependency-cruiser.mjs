@@ -193,6 +193,8 @@ export default {
     ),
   ],
   options: {
+    // An application with packages of its own.
+    exclude: { path: '^examples/next-chat/' },
     doNotFollow: { path: 'node_modules' },
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },

@@ -1,0 +1,6 @@
+export default {
+  serverExternalPackages: ['quorate'],
+  agentRules: false,
+  experimental: { agentUpgrade: false },
+  turbopack: { root: import.meta.dirname },
+};
