@@ -27,7 +27,10 @@ export async function openChunkFile(file: string): Promise<ChunkStore> {
     if (found === undefined) return new WriteBehindStore(new ChunkFile(path, undefined, 0));
     // A killed process may have left a write that can be read, but would not survive a power cut.
     const logBytes = (await ifThere(sync(`${path}-wal`))) ?? 0;
-    return new WriteBehindStore(new ChunkFile(path, new Reader(path), found.size + logBytes));
+    const medium = new ChunkFile(path, new Reader(path), found.size + logBytes);
+    // The log may hold deleted chunks, so it must be emptied even if nothing is written.
+    if (logBytes > 0) medium.startWriter();
+    return new WriteBehindStore(medium);
   } catch (error) {
     throw explain(path, error);
   }
@@ -83,6 +86,13 @@ class ChunkFile implements ChunkMedium {
     return this.#reader.names(after, limit);
   }
 
+  startWriter(): ChunkWriter {
+    this.#writer ??= new ChunkWriter(this.#path, (bytes) => {
+      this.bytes = bytes;
+    });
+    return this.#writer;
+  }
+
   async write(changes: Changes): Promise<void> {
     try {
       if (this.#reader === nothing) {
@@ -90,10 +100,7 @@ class ChunkFile implements ChunkMedium {
         await create(this.#path);
         this.#reader = new Reader(this.#path);
       }
-      this.#writer ??= new ChunkWriter(this.#path, (bytes) => {
-        this.bytes = bytes;
-      });
-      await this.#writer.write(changes);
+      await this.startWriter().write(changes);
     } catch (error) {
       throw explain(this.#path, error);
     }

@@ -25,6 +25,8 @@ const tuning = {
   stepMs: 10,
   /** After this time without a write, all free space is returned. */
   idleMs: 2_000,
+  /** A busy file's log is cut off this often, because it has earlier versions of pages. */
+  truncateMs: 10_000,
 };
 
 type Settings = typeof tuning & { readonly file: string };
@@ -88,6 +90,7 @@ export class ChunkWriter {
     this.#ended = new Promise((resolve) => {
       this.#worker.once('exit', () => resolve(this.#fail(new Error('the thread that writes it has ended'))));
     });
+    this.#worker.unref();
   }
 
   async write(changes: Changes): Promise<void> {
@@ -126,16 +129,16 @@ export class ChunkWriter {
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
 function writeChunks(
-  { file, logBytes, sparePages, stepMs, idleMs }: Settings,
+  { file, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
   report: (report: Report) => void,
   guard: (work: () => void) => void,
 ): (request: Request | 'close') => void {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
-  const { statSync } = process.getBuiltinModule('node:fs');
+  const { closeSync, fdatasyncSync, openSync, readSync, statSync, writeSync } = process.getBuiltinModule('node:fs');
   const { crc32 } = process.getBuiltinModule('node:zlib');
   const database = new DatabaseSync(file);
   database.exec(`PRAGMA busy_timeout = 5000; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -4096;
-    PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
+    PRAGMA secure_delete = ON; PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
   const put = database.prepare(
     'INSERT INTO chunks VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET sum = excluded.sum, bytes = excluded.bytes',
   );
@@ -143,6 +146,14 @@ function writeChunks(
   const pages = database.prepare('SELECT * FROM pragma_freelist_count, pragma_page_count');
   let timer: NodeJS.Timeout | undefined;
   let checkpointAt = logBytes;
+  let truncateAt = performance.now() + truncateMs;
+  // It stays open as long as the database, because closing it releases SQLite's locks.
+  const descriptor = openSync(file, 'r+');
+  const logDescriptor = openSync(`${file}-wal`, 'r');
+  // From SQLite's file format.
+  const [logHeadBytes, frameHeadBytes, leafHeadBytes, tableLeaf] = [32, 24, 8, 13];
+  const page = Buffer.alloc(database.prepare('PRAGMA page_size').get()?.['page_size'] as number);
+  const zeros = Buffer.alloc(page.length);
   const thread = {
     write({ names, lengths, bytes }: Request): void {
       database.exec('BEGIN IMMEDIATE');
@@ -166,17 +177,53 @@ function writeChunks(
       const shrinks = free > (isIdle ? 0 : sparePages + all / 4);
       if (shrinks) thread.shrink(free);
       const isLast = isIdle && !shrinks;
-      if (isLast || statSync(`${file}-wal`).size > checkpointAt) {
-        // This waits for a read of the main thread, but not for a view. The log grows while a view is open.
-        database.exec('PRAGMA busy_timeout = 20');
-        const { busy } = database.prepare(`PRAGMA wal_checkpoint(${isLast ? 'TRUNCATE' : 'RESTART'})`).get() ?? {};
-        database.exec('PRAGMA busy_timeout = 5000');
-        checkpointAt = logBytes + (busy === 0 ? 0 : statSync(`${file}-wal`).size);
+      const truncates = isLast || performance.now() > truncateAt;
+      if (truncates || statSync(`${file}-wal`).size > checkpointAt) {
+        const isDone = thread.checkpoint('RESTART') && (!truncates || thread.checkpoint('TRUNCATE'));
+        if (truncates) truncateAt = performance.now() + truncateMs;
+        checkpointAt = logBytes + (isDone ? 0 : statSync(`${file}-wal`).size);
         thread.report('tidied');
       }
       clearTimeout(timer);
       if (isLast && checkpointAt === logBytes) return;
       timer = setTimeout(() => guard(() => thread.tidy(isIdle || !shrinks)), shrinks ? stepMs : idleMs).unref();
+    },
+    /** This waits for a read of the main thread, but not for a view. It then returns false, and the log grows. */
+    checkpoint(mode: 'RESTART' | 'TRUNCATE'): boolean {
+      database.exec('PRAGMA busy_timeout = 20');
+      const { busy, log, checkpointed } = database.prepare(`PRAGMA wal_checkpoint(${mode})`).get() ?? {};
+      database.exec('PRAGMA busy_timeout = 5000');
+      if (log === checkpointed) thread.wipeGaps(log as number);
+      return busy === 0;
+    },
+    /**
+     * When SQLite moves rows between pages, copies can stay in the unused middle of a page, and `secure_delete` misses
+     * them. This zeroes that part of the pages which the log has just changed. After a crash the log still names them.
+     */
+    wipeGaps(frames: number): void {
+      // Other pages begin with a page's number. From about 900 GB on, that can look like the mark of a leaf.
+      if (frames <= 0 || statSync(file).size / page.length >= tableLeaf * 2 ** 24) return;
+      let hasWiped = false;
+      for (const number of thread.loggedLeaves(frames)) {
+        const at = (number - 1) * page.length;
+        if (readSync(descriptor, page, 0, page.length, at) < page.length || page[0] !== tableLeaf) continue;
+        const start = leafHeadBytes + 2 * page.readUInt16BE(3);
+        const gap = page.subarray(start, page.readUInt16BE(5));
+        if (gap.equals(zeros.subarray(0, gap.length))) continue;
+        writeSync(descriptor, zeros, 0, gap.length, at + start);
+        hasWiped = true;
+      }
+      if (!hasWiped) return;
+      fdatasyncSync(descriptor);
+      database.exec('PRAGMA shrink_memory'); // A cached page would bring its copies back.
+    },
+    loggedLeaves(frames: number): Set<number> {
+      const leaves = new Set<number>();
+      for (let frame = 0; frame < frames; frame++) {
+        readSync(logDescriptor, page, 0, frameHeadBytes + 1, logHeadBytes + frame * (frameHeadBytes + page.length));
+        if (page[frameHeadBytes] === tableLeaf) leaves.add(page.readUInt32BE(0));
+      }
+      return leaves;
     },
     /** The cost of returning a page grows with the number of free pages, so a step is bounded by time. */
     shrink(free: number): void {
@@ -193,9 +240,16 @@ function writeChunks(
       report({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size });
     },
   };
+  timer = setTimeout(() => guard(() => thread.tidy(true)), idleMs).unref();
   return (request) => {
     if (request !== 'close') return thread.write(request);
     clearTimeout(timer);
-    database.close();
+    try {
+      thread.checkpoint('RESTART');
+    } finally {
+      database.close();
+      closeSync(descriptor);
+      closeSync(logDescriptor);
+    }
   };
 }

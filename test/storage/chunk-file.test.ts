@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { openChunkFile, removeChunkFile, viewChunkFile } from '../../src/storage/chunk-file.ts';
 import { type ChunkStore, hashOf, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
 import { pollUntil } from '../mesh/poll.ts';
@@ -37,6 +38,33 @@ async function fill(store: ChunkStore, count: number, value = 1): Promise<void> 
   for (let index = 0; index < count; index++) store.put(`c${index}`, chunk(value));
   await store.flush();
 }
+
+it('keeps nothing of a deleted chunk, also where SQLite has moved rows between pages', async () => {
+  const [store, rng] = [await openChunkFile(file), seededRng(1)];
+  const live: string[] = [];
+  for (let index = 0; index < 20_000; index++) {
+    store.put(`${index}`, Buffer.alloc(40 + rng.below(index % 50 === 0 ? 10_000 : 1_500), `<${index}>`));
+    if (live.push(`${index}`) > 3_000) store.delete(live.splice(rng.below(live.length), 1)[0] as string);
+    if (index % 500 === 0) await store.flush();
+  }
+  await store.close();
+  const found = new Set((await readFile(file, 'latin1')).matchAll(/<(\d+)><\1>/g).map(([, name]) => name));
+  expect([...found.difference(new Set(live))]).toEqual([]);
+  const view = await viewChunkFile(file);
+  expect(live.filter((name) => view.get(name) === undefined)).toEqual([]);
+  await view.close();
+});
+
+it('empties the log that a killed process has left, although nothing is written', { tags: ['large'] }, async () => {
+  const body = `store.put('a', Buffer.from('a secret')); await store.flush();
+    store.delete('a'); await store.flush(); process.kill(process.pid, 'SIGKILL');`;
+  spawnSync(process.execPath, await program(body));
+  expect(await readFile(`${file}-wal`, 'latin1')).toContain('a secret');
+  const store = await openChunkFile(file);
+  await expect.poll(() => sizeOf(`${file}-wal`), { timeout: 20_000 }).toBe(0);
+  await store.close();
+  expect(await readFile(file, 'latin1')).not.toContain('a secret');
+});
 
 /** Runs `body` in a process that has the file open as `store`. The program is bundled as an application might do it. */
 async function program(body: string): Promise<string[]> {

@@ -1,6 +1,6 @@
 /**
  * Persists the messages of an outbox in its zone, as tasks that no worker takes. This node adds them in the order of
- * their numbers, and cancels them when they have ended. It reads the queue only once, at startup.
+ * their numbers, and removes them when they have ended. It reads the queue only once, at startup.
  */
 
 import { reportUnless } from '../../base/catching.ts';
@@ -46,7 +46,7 @@ export interface OutboxStoreParts<Item> {
   readonly outline: (item: Item) => Item;
   /** Returns false if nobody would send this message, in case the zone has removed it. It is then not loaded. */
   readonly mayBeOpen: (number: MessageNumber) => boolean;
-  readonly tools: Pick<CoordinationTools, 'epoch' | 'clock' | 'rng' | 'timeoutMs' | 'onError'>;
+  readonly tools: Pick<CoordinationTools, 'self' | 'epoch' | 'clock' | 'rng' | 'timeoutMs' | 'onError'>;
   /**
    * Called for each stored message, in order. `isOver` means that the zone has removed the message, although an earlier
    * process may not have sent it.
@@ -243,7 +243,7 @@ export class OutboxStore<Item> {
   }
 
   async #remove(): Promise<void> {
-    const { tasks, tools, settled } = this.#parts;
+    const { tasks, tools, owner, settled } = this.#parts;
     const { signal } = this.#stopping;
     const backoff = this.#newBackoff();
     while (this.#ended.size > 0 && !signal.aborted) {
@@ -255,6 +255,11 @@ export class OutboxStore<Item> {
         for (const [key, onRemoved] of some) {
           this.#ended.delete(key);
           onRemoved?.();
+        }
+        // A cancelled task keeps the message for a day. Only an owner that was away needs that.
+        if (owner === tools.self) {
+          const report = reportUnless(tools.onError, 'erasing messages of the outbox', QuorateError);
+          for (const [key] of some) tasks.delete(key, { signal }).catch(report);
         }
         backoff.reset();
       } catch (error) {

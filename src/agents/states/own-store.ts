@@ -45,6 +45,7 @@ export class OwnStore {
   #opened: Opened | undefined;
   #closing: Promise<void> = Promise.resolve();
   #isDamaged = false;
+  #wasOpened = false;
   #isClosed = false;
 
   constructor(clock: Clock, open: OpenStates) {
@@ -56,8 +57,9 @@ export class OwnStore {
     return this.#opened?.chunks.bytes ?? 0;
   }
 
+  /** False until the store was opened, since an earlier process may have left values. */
   get isEmpty(): boolean {
-    return this.#held.size === 0;
+    return this.#wasOpened && this.#held.size === 0;
   }
 
   /** Resolves when `has` and `chunk` know what is on disk. */
@@ -217,6 +219,7 @@ export class OwnStore {
   }
 
   async #reopen(): Promise<Opened> {
+    this.#wasOpened = true;
     await this.#closing;
     const chunks = await this.#open(this.#isDamaged);
     const values = new ValueStore(chunks, this.#clock);

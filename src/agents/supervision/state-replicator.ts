@@ -37,6 +37,8 @@ const refusedMs = 5_000;
 const batchSize = 256;
 /** The most peers that are asked for them, besides the author of the spec. */
 const maxAsked = 4;
+/** What a run threw may quote its state. */
+const unexplained = { error: undefined, failure: undefined } as const;
 
 export class StateReplicator {
   readonly #parts: StateReplicatorParts;
@@ -137,12 +139,13 @@ export class StateReplicator {
     if (kind === undefined) {
       // A handler that outlasts its run may be about to make the first save.
       if (former?.hasWorked === true && !isRecorded)
-        this.#specs.write(id, former, this.#specs.nextSave(id, former, former, undefined));
+        this.#specs.write(id, former, { ...this.#specs.nextSave(id, former, former, undefined), ...unexplained });
+      else if (former?.error !== undefined) this.#specs.write(id, former, unexplained);
       return hadState;
     }
     const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
     const deletion = this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined);
-    this.#specs.write(id, spec, deletion);
+    this.#specs.write(id, spec, { ...deletion, ...unexplained });
     const isDone = archived === undefined || (await this.#file(id, { ...spec, ...deletion }));
     if (!isDone) throw noQuorum(id, 'It is deleted there as soon as they are back.');
     return true;

@@ -117,6 +117,10 @@ export class FeedStore implements Feeds {
     return false;
   }
 
+  isDirty(store: StoreName): boolean {
+    return this.#ownFeed(store).dirty;
+  }
+
   /** Signs the changes since the last flush, in one store or in all. Returns the envelopes to send, in order. */
   flush(only?: StoreName): Uint8Array[] {
     const all: Uint8Array[] = [];
@@ -174,6 +178,11 @@ export class FeedStore implements Feeds {
       feed.refresh();
       if (feed.dirty && !wasDirty) this.#events.emit('dirty', { store });
     }
+  }
+
+  /** Publishes a snapshot of this node's feed if that has old values. Only the author can take them out of a signed feed. */
+  dropHistory(store: StoreName): void {
+    if (this.#ownFeed(store).hasHistory) this.refresh(store);
   }
 
   isQuarantined(author: NodeId): boolean {

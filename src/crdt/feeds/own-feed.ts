@@ -60,6 +60,7 @@ export class OwnFeed {
   #memoryBytes = 0;
   #log: FeedLog | undefined;
   #refreshDue = false;
+  #hasHistory = false;
 
   constructor(options: OwnFeedOptions) {
     this.#options = options;
@@ -78,6 +79,11 @@ export class OwnFeed {
 
   get dirty(): boolean {
     return this.#dirty.size > 0 || this.#refreshDue;
+  }
+
+  /** True if the envelopes hold a value that was overwritten or deleted. */
+  get hasHistory(): boolean {
+    return this.#hasHistory;
   }
 
   /** Makes the next flush publish a snapshot, which is newer than any position that other nodes remember. */
@@ -149,6 +155,7 @@ export class OwnFeed {
       const same = bytes === before || (bytes && before && Buffer.compare(bytes, before) === 0);
       if (same) continue;
       pending.push([key, bytes]);
+      this.#hasHistory ||= before !== undefined;
       if (bytes === undefined) this.#deletedKeys += 1;
     }
     this.#dirty.clear();
@@ -168,6 +175,7 @@ export class OwnFeed {
 
   #snapshot(): Uint8Array {
     this.#refreshDue = false;
+    this.#hasHistory = false;
     this.#deletedKeys = 0;
     this.#doc = createFeedDoc(clientId);
     return this.#seal('snapshot', writeEntries(this.#doc, this.#encoded));

@@ -6,6 +6,7 @@
 import { OwnStore } from '../../agents/states/own-store.ts';
 import { StatePeers } from '../../agents/states/peers.ts';
 import type { MeshResumption } from '../../agents/supervision/resumption.ts';
+import { isSuperseded } from '../../agents/supervision/superseded.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -301,7 +302,20 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 
   keep(): void {
     this.#replication.flushNow();
-    this.#host.journal?.start(this.#store, () => this.states.store.flush());
+    const { journal } = this.#host;
+    const { entries } = this.#stores;
+    entries.onNodes(() => journal?.eraseLater());
+    journal?.start(this.#store, () => this.states.store.flush(), {
+      isLive: (author) => entries.livenessOf(author) === 'live',
+      isSuperseded: (feed) => {
+        this.#replication.flushNow('entries');
+        // Unsigned writes would not reach the file.
+        return (
+          !this.#store.isDirty('entries') &&
+          isSuperseded(feed, (key) => [...entries.of(key)].filter(([node]) => entries.livenessOf(node) === 'live'))
+        );
+      },
+    });
   }
 
   async settled({ gathers = false }: { readonly gathers?: boolean } = {}): Promise<void> {

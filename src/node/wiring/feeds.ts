@@ -1,13 +1,16 @@
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RegistryHeads } from '../../protocols/messaging/cluster.ts';
 import type { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
 import { Finds } from '../../protocols/registry/finds.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
+import { erasedStores } from '../../protocols/replication/feed-journal.ts';
 import type { HeldPart } from '../../protocols/replication/held-part.ts';
 import type { Replication } from '../../protocols/replication/replication.ts';
+import { eraseAfterMs } from '../../storage/erasure.ts';
 import type { RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
@@ -49,6 +52,7 @@ export function openFeeds<Custom>(
     network.ban(author, store.limits.quarantineMs, `quarantined, ${reason}`);
   });
   warnWhenFull(assembly, store);
+  dropHistoryInTime(assembly, store);
   store.on('ownFeedConflict', () => {
     const { message } = sharedIdentity(identity.id);
     refusals.add('an entry signed with the key of this node, by another process');
@@ -56,6 +60,20 @@ export function openFeeds<Custom>(
     events.emit('refused', { peer: identity.id, reason: message });
   });
   return store;
+}
+
+/** A node without a disk does this too, because others keep its feeds. */
+function dropHistoryInTime<Custom>({ clock, lifecycle }: Assembly<Custom>, store: FeedStore): void {
+  const alarm = new Alarm(clock, () => {
+    for (const name of erasedStores) store.dropHistory(name);
+  });
+  const unsubscribe = store.on('head', ({ author }) => {
+    if (author === store.self) alarm.setBy(clock.now() + eraseAfterMs);
+  });
+  lifecycle.add('history of feeds', () => {
+    unsubscribe();
+    alarm.cancel();
+  });
 }
 
 interface FindParts<Custom> {

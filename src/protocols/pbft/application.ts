@@ -36,6 +36,8 @@ export interface Application {
   readonly isIncremental?: boolean;
   /** True once the state shows that every validator accepts the unsigned messages of unsigned.ts. */
   readonly allowsUnsigned?: boolean;
+  /** True once the state shows that every validator drops old replies (sessions.ts). */
+  readonly expiresReplies?: boolean;
   /** Names the rules by which commands lead to results and snapshots. Default 0. */
   readonly format?: number;
   /**

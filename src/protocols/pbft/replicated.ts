@@ -18,7 +18,14 @@ import {
   voteForValidators,
   writeMembership,
 } from './reconfiguration.ts';
-import { createSessionTable, executeOnce, readSessions, type SessionTable, writeSessions } from './sessions.ts';
+import {
+  createSessionTable,
+  executeOnce,
+  expireReplies,
+  readSessions,
+  type SessionTable,
+  writeSessions,
+} from './sessions.ts';
 
 export interface Replicated {
   readonly application: Application;
@@ -60,10 +67,12 @@ export function executeBatch(state: Replicated, batch: Batch, limits: GroupParam
   if (batch.time > state.time) state.time = batch.time;
   const costs: ClientCosts = new Map();
   state.work = 0;
+  const time = state.application.expiresReplies === true ? state.time : undefined;
   const results = batch.requests.map((request) => ({
     request,
-    result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, costs)),
+    result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, costs), time),
   }));
+  if (time !== undefined && seq % limits.checkpointInterval === 0) expireReplies(state.sessions, time);
   state.executed = seq;
   passEpoch(state.membership, seq);
   return results;

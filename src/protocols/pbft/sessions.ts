@@ -22,7 +22,7 @@ interface Session {
   /** The replies to executed requests above `acknowledged`, by number. An empty one was dropped to save memory. */
   readonly replies: Map<number, Uint8Array>;
   replyBytes: number;
-  /** The value of `counter` at the last use. The session with the lowest is evicted first. */
+  /** The agreed time of the last use, or else the value of `counter`. The session with the lowest is evicted first. */
   used: number;
 }
 
@@ -37,6 +37,11 @@ export interface SessionTable {
 export const createSessionTable = (): SessionTable => ({ sessions: new Map(), counter: 0, replyBytes: 0 });
 
 const dropped = new Uint8Array(0);
+
+/** How long a silent client can ask for its last replies again, at least. Milliseconds. */
+export const keepRepliesMs = 4 * 60_000;
+
+const byUse = (a: Session, b: Session): number => a.used - b.used || a.id - b.id;
 
 /** The status of a request before it is executed. */
 export type RequestStatus =
@@ -66,18 +71,19 @@ export function requestStatus(table: SessionTable, request: Request, limits: Gro
   return { kind: 'fresh' };
 }
 
-/** Executes a request with `run` unless it already ran. Returns the encoded outcome in both cases. */
+/** Executes a request with `run` unless it already ran. Returns the encoded outcome in both cases. Replies that expire need `time`. */
 export function executeOnce(
   table: SessionTable,
   request: Request,
   limits: GroupParameters,
   run: () => Outcome,
+  time?: number,
 ): Uint8Array {
   const status = requestStatus(table, request, limits);
   if (status.kind === 'answered') return status.result;
   if (status.kind === 'unknown-session') return encodeOutcome({ kind: 'no-session' });
   if (request.operation.kind === 'open')
-    return encodeOutcome({ kind: 'opened', session: open(table, request, limits) });
+    return encodeOutcome({ kind: 'opened', session: open(table, request, limits, time) });
   const session = table.sessions.get(request.client) as Session;
   const before = session.replyBytes;
   acknowledge(session, request.acknowledged);
@@ -85,22 +91,18 @@ export function executeOnce(
   const result = encodeOutcome(run()).slice();
   session.replies.set(request.number, result);
   session.replyBytes += result.length;
-  session.used = ++table.counter;
+  session.used = time ?? ++table.counter;
   dropOldReplies(session, limits.maxSessionBytes);
   table.replyBytes += session.replyBytes - before;
   makeRoom(table, session, Math.floor(limits.maxStateBytes / 4));
   return result;
 }
 
-function open(table: SessionTable, request: Request, limits: GroupParameters): number {
+function open(table: SessionTable, request: Request, limits: GroupParameters, time: number | undefined): number {
   const { sessions } = table;
   if (!sessions.has(request.client) && sessions.size >= limits.maxSessions) {
-    let oldest: NodeId | undefined;
-    let used = Number.POSITIVE_INFINITY;
-    for (const [client, session] of sessions) {
-      if (session.used < used) [oldest, used] = [client, session.used];
-    }
-    if (oldest !== undefined) close(table, oldest);
+    const [oldest] = sessions.entries().reduce((a, b) => (byUse(a[1], b[1]) < 0 ? a : b));
+    close(table, oldest);
   }
   close(table, request.client);
   const id = ++table.counter;
@@ -110,7 +112,7 @@ function open(table: SessionTable, request: Request, limits: GroupParameters): n
     acknowledged: 0,
     replies: new Map(),
     replyBytes: 0,
-    used: id,
+    used: time ?? id,
   });
   return id;
 }
@@ -146,14 +148,21 @@ function dropOldReplies(session: Session, maxBytes: number): void {
  */
 function makeRoom(table: SessionTable, current: Session, maxBytes: number): void {
   if (table.replyBytes <= maxBytes) return;
-  const byUse = [...table.sessions.values()].sort((a, b) => a.used - b.used);
-  for (const session of byUse) {
+  for (const session of [...table.sessions.values()].sort(byUse)) {
     if (table.replyBytes <= maxBytes / 2) return;
-    if (session === current) continue;
-    table.replyBytes -= session.replyBytes;
-    session.replyBytes = 0;
-    for (const number of session.replies.keys()) session.replies.set(number, dropped);
+    if (session !== current) dropReplies(table, session);
   }
+}
+
+/** Drops the replies to silent clients. They would keep data in every checkpoint, long after it was deleted. */
+export function expireReplies(table: SessionTable, time: number): void {
+  for (const session of table.sessions.values()) if (time - session.used >= keepRepliesMs) dropReplies(table, session);
+}
+
+function dropReplies(table: SessionTable, session: Session): void {
+  table.replyBytes -= session.replyBytes;
+  session.replyBytes = 0;
+  for (const number of session.replies.keys()) session.replies.set(number, dropped);
 }
 
 /** Writes sessions sorted by client, and replies in order of execution, so that equal tables give equal bytes. */

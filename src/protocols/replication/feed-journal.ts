@@ -5,7 +5,7 @@
  * feeds as they are at that moment, so envelopes that a snapshot has replaced in the meantime are never written.
  *
  * All of the data is also in memory. So if the file is too long, is damaged or could not be written, a new file is
- * written and renamed over it. This is also how the journal recovers from a full disk.
+ * written and renamed over it. This is also how the journal recovers from a full disk, and how it erases old values.
  */
 
 import { ignoring, whenSettled } from '../../base/catching.ts';
@@ -16,11 +16,14 @@ import { type FormerFeed, feedFileHead, feedRecord, readFeedFile } from '../../c
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
 import type { Position } from '../../crdt/feeds/replicas.ts';
+import { eraseAfterMs } from '../../storage/erasure.ts';
 import type { LogFile, LogFiles } from '../../storage/log-files.ts';
 import { unusable } from '../../storage/whole-file.ts';
 
+/** The stores with data of the application. */
+export const erasedStores: readonly StoreName[] = ['variables', 'entries'];
 /** The registry is not persisted, because agents end with their process and register again. */
-const keptStores: readonly StoreName[] = ['members', 'variables', 'entries'];
+const keptStores: readonly StoreName[] = ['members', ...erasedStores];
 /** The delay before changes are written. An estimate: four writes per second do not wear out a disk. */
 const delayMs = 250;
 /** The delay between retries after a failed write. */
@@ -47,6 +50,13 @@ export interface FeedJournalParts {
   readonly log: (level: 'info' | 'warn' | 'error', message: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
+/** Tells which feeds of `entries` the file can do without. An ended process cannot erase anything from its own. */
+export interface Succession {
+  isLive(author: NodeId): boolean;
+  /** Returns whether the signed feeds of live nodes have all that a restart would need of this one. */
+  isSuperseded(feed: Pick<FormerFeed, 'author' | 'entries'>): boolean;
+}
+
 export class FeedJournal {
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;
@@ -54,6 +64,9 @@ export class FeedJournal {
   /** The position up to which each feed is on disk, keyed by store and author. */
   readonly #written = new Map<string, Position>();
   readonly #unwritten = new Map<string, { readonly author: NodeId; readonly store: StoreName }>();
+  #succession: Succession | undefined;
+  /** The authors whose `entries` are left out. */
+  readonly #omitted = new Set<NodeId>();
   #former: readonly FormerFeed[];
   #file: LogFile | undefined;
   #end = 0;
@@ -62,6 +75,7 @@ export class FeedJournal {
   #isClosed = false;
   #timer: Timer | undefined;
   #forgetting: Timer | undefined;
+  #erasing: Timer | undefined;
   #running: Promise<void> = Promise.resolve();
   #next: Promise<void> | undefined;
   #failure: QuorateError | undefined;
@@ -104,19 +118,24 @@ export class FeedJournal {
    * Starts persisting the store. The feeds of the previous run stay in the file for a while, as they may be needed.
    * `flushNamed` writes the values that entries refer to. They reach the disk before those entries.
    */
-  start(store: FeedStore, flushNamed?: () => Promise<void>): void {
+  start(store: FeedStore, flushNamed?: () => Promise<void>, succession?: Succession): void {
     const { clock } = this.#parts;
+    this.#succession = succession;
     this.#flushNamed = flushNamed;
     this.#store = store;
     this.#unsubscribe = [
-      store.on('head', ({ author, store: name }) => {
+      store.on('head', ({ author, store: name, epoch }) => {
         if (!keptStores.includes(name)) return;
         this.#unwritten.set(`${name}/${author}`, { author, store: name });
+        if (this.#omitted.delete(author)) this.#unwritten.set(`entries/${author}`, { author, store: 'entries' });
+        // A new epoch voids all earlier feeds of its author.
+        if (erasedStores.includes(name) || this.#written.get(`${name}/${author}`)?.epoch !== epoch) this.eraseLater();
         this.#schedule(delayMs);
       }),
       store.on('change', ([first]) => {
         // Remove a forgotten author from the file, so that a restart of this node does not bring it back.
         if (first !== undefined && this.#isForgotten(first.author)) this.#rewriteSoon();
+        else if (first !== undefined && erasedStores.includes(first.store)) this.eraseLater();
       }),
     ];
     this.#forgetting = clock.after(formerMs, () => {
@@ -134,6 +153,12 @@ export class FeedJournal {
     return this.#failure === undefined ? this.#write() : Promise.reject(this.#failure);
   }
 
+  /** Plans a rewrite, because the file may hold something that is no longer needed. */
+  eraseLater(): void {
+    if (this.#isClosed) return;
+    this.#erasing ??= this.#parts.clock.after(eraseAfterMs, () => this.#rewriteSoon());
+  }
+
   /** Writes the remaining changes and closes the file. A failure of that write is logged, not thrown. */
   async close(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
@@ -144,6 +169,7 @@ export class FeedJournal {
     await this.#running;
     this.#timer?.cancel();
     this.#forgetting?.cancel();
+    this.#erasing?.cancel();
     await this.#file?.close();
   }
 
@@ -237,15 +263,32 @@ export class FeedJournal {
     return envelopes;
   }
 
-  async #rewrite(): Promise<void> {
-    const { files } = this.#parts;
+  /** Marks the present feeds that a new file needs as unwritten, and returns the former ones that it needs. */
+  #selectFeeds(): readonly FormerFeed[] {
     const store = this.#store as FeedStore;
-    this.#mustRewrite = false;
+    const succession = this.#succession;
+    this.#omitted.clear();
     this.#written.clear();
     for (const name of keptStores) {
       for (const author of store.authors(name)) this.#unwritten.set(`${name}/${author}`, { author, store: name });
     }
-    const former = this.#former.flatMap(({ envelopes }) => envelopes);
+    if (succession === undefined) return this.#former;
+    for (const author of store.authors('entries')) {
+      if (author === store.self || succession.isLive(author)) continue;
+      if (!succession.isSuperseded({ author, entries: store.entries(author, 'entries') })) continue;
+      this.#omitted.add(author);
+      this.#unwritten.delete(`entries/${author}`);
+    }
+    const isOwn = (feed: FormerFeed): boolean => feed.author === store.self && feed.store === 'entries';
+    return this.#former.filter((feed) => !(isOwn(feed) && succession.isSuperseded(feed)));
+  }
+
+  async #rewrite(): Promise<void> {
+    const { files } = this.#parts;
+    const former = this.#selectFeeds().flatMap(({ envelopes }) => envelopes);
+    this.#mustRewrite = false;
+    this.#erasing?.cancel();
+    this.#erasing = undefined;
     const envelopes = [...former, new Uint8Array(0), ...(await this.#takeUnwritten())];
     const file = await files.create(nextName);
     try {

@@ -46,6 +46,7 @@ it("keeps a receiver's note exactly until the zone has removed its last message,
   const tasks = {
     list: () => [],
     add: async () => undefined,
+    delete: async () => true,
     cancel: (key: string) => (key.includes('.1002.') ? last : zone).promise,
   };
   const outbox = new MeshOutbox({

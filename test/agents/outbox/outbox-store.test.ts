@@ -19,7 +19,14 @@ async function reportedFor(error: Error): Promise<string[]> {
     isItem: () => true,
     outline: (item) => item,
     mayBeOpen: () => true,
-    tools: { epoch: 1, clock: new ManualClock(), rng: seededRng(1), timeoutMs: 1_000, onError },
+    tools: {
+      self: createIdentity().id,
+      epoch: 1,
+      clock: new ManualClock(),
+      rng: seededRng(1),
+      timeoutMs: 1_000,
+      onError,
+    },
     onStored: () => undefined,
     settled: async () => undefined,
   });

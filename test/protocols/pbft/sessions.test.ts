@@ -7,6 +7,8 @@ import { decodeOutcome, encodeOutcome, type Outcome } from '../../../src/protoco
 import {
   createSessionTable,
   executeOnce,
+  expireReplies,
+  keepRepliesMs,
   readSessions,
   type SessionTable,
   writeSessions,
@@ -33,12 +35,19 @@ function request(client: number, session: number, number: number, acknowledged =
 class Clerk {
   readonly table: SessionTable = createSessionTable();
   readonly ran: string[] = [];
+  time: number | undefined;
 
   run(client: number, session: number, number: number, acknowledged = 0, size = 1): Outcome | undefined {
-    const result = executeOnce(this.table, request(client, session, number, acknowledged), limits, () => {
-      this.ran.push(`${client}/${session}/${number}`);
-      return { kind: 'done', results: [{ ok: true, value: new Uint8Array(size) }] };
-    });
+    const result = executeOnce(
+      this.table,
+      request(client, session, number, acknowledged),
+      limits,
+      () => {
+        this.ran.push(`${client}/${session}/${number}`);
+        return { kind: 'done', results: [{ ok: true, value: new Uint8Array(size) }] };
+      },
+      this.time,
+    );
     return decodeOutcome(result);
   }
 
@@ -55,6 +64,32 @@ describe('sessions', () => {
     const first = clerk.run(1, session, 1);
     expect(clerk.run(1, session, 1)).toEqual(first);
     expect(clerk.ran).toEqual([`1/${session}/1`]);
+  });
+
+  it('drop the reply to a silent client, and do not run its request again', () => {
+    const clerk = new Clerk();
+    clerk.time = 1_000;
+    const session = clerk.open(1, 7);
+    clerk.run(1, session, 1);
+    expireReplies(clerk.table, 999 + keepRepliesMs);
+    expect(clerk.run(1, session, 1)?.kind).toBe('done');
+    expireReplies(clerk.table, 1_000 + keepRepliesMs);
+    expect(clerk.run(1, session, 1)?.kind).toBe('forgotten');
+    expect([clerk.ran.length, clerk.table.replyBytes]).toEqual([1, 0]);
+  });
+
+  it('evict the first opened of those used at one time, in whatever order a replica holds them', () => {
+    for (const order of ['slice', 'toReversed'] as const) {
+      const clerk = new Clerk();
+      clerk.time = 1_000;
+      for (const client of [1, 2, 3]) clerk.open(client, 7);
+      const { sessions } = clerk.table;
+      const held = [...sessions][order]();
+      sessions.clear();
+      for (const entry of held) sessions.set(...entry);
+      clerk.open(4, 7);
+      expect(sessions.has(nodeNumber(1))).toBe(false);
+    }
   });
 
   it('run requests out of order within the window, none beyond it', () => {

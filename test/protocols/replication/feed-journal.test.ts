@@ -228,6 +228,26 @@ describe('the feeds on disk', () => {
     expect(told.splice(0).filter((line) => !line.includes('damaged'))).toEqual([]);
   });
 
+  it("leave out a lost node's entries only while others have all that counts of them", async () => {
+    const files = new MemoryFiles();
+    const [journal, store, lost] = [await open(files), storeOf('ada'), storeOf('bo')];
+    let isSuperseded = false;
+    journal.start(store, undefined, { isLive: () => false, isSuperseded: () => isSuperseded });
+    write(lost, 7);
+    exchange(store, lost);
+    await journal.synced();
+    expect(await valueIn(files, lost.self)).toBe(7);
+    isSuperseded = true;
+    clock.turn(60_000);
+    await journal.synced();
+    expect(await valueIn(files, lost.self)).toBeUndefined();
+    lost.set('members', 'back', true);
+    lost.flush();
+    exchange(store, lost);
+    await journal.close();
+    expect((await open(files)).former.map(({ entries }) => entries.get('key'))).toContain(7);
+  });
+
   it('do not bring back whom the mesh has forgotten', async () => {
     const files = new MemoryFiles();
     const { journal, store } = await started(files);

@@ -57,6 +57,10 @@ export class EventfulApplication implements Application {
     return this.machine.hasRows;
   }
 
+  get expiresReplies(): boolean {
+    return this.machine.expiresReplies;
+  }
+
   get work(): number {
     return this.machine.work;
   }

@@ -3,7 +3,7 @@
  * results, and advances agreed time.
  */
 
-import { Writer } from '../../../base/encoding/byte-fields.ts';
+import { sameBytes, Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -15,6 +15,7 @@ import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
+import type { RequestResult } from '../../pbft/replicated.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
 import type { ValueReplicator } from '../values/value-replicator.ts';
@@ -61,6 +62,9 @@ const decisions: ReadonlySet<number | undefined> = new Set(
 
 /** A learner's name in its own replica. No group has it, so the replica cannot vote, whatever epoch it reaches. */
 const nobody = 'learner' as NodeId;
+
+const isTick = ({ request: { operation } }: RequestResult): boolean =>
+  operation.kind === 'commands' && operation.commands.every((command) => sameBytes(command, tickCommand));
 
 export class Validator {
   readonly replica: ReplicaDriver;
@@ -142,7 +146,7 @@ export class Validator {
     if (this.#isStopped) return;
     this.#rows.start();
     this.values.onReplaced();
-    this.#reclaimer.onExecuted(this.replica.state.replicated.executed, this.#parts.machine.storedBytes);
+    this.#reclaimUnseen();
     this.#planTick();
   }
 
@@ -269,17 +273,25 @@ export class Validator {
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === 'executed') {
       for (const happened of this.#application.take(event.seq)) this.events.publish(happened);
-      this.#reclaimer.onExecuted(event.seq, this.#parts.machine.storedBytes);
+      const hasExpired = this.#tickFor !== undefined && this.#tickFor <= event.time;
+      this.#reclaimer.onExecuted(event, this.#parts.machine.storedBytes, hasExpired || !event.results.every(isTick));
       // A batch handles a limited number of deadlines. If some are left, the next tick must not wait.
-      if (this.#tickFor !== undefined && this.#tickFor <= event.time) this.#tickFor = undefined;
+      if (hasExpired) this.#tickFor = undefined;
       this.#planTick();
     } else if (event.kind === 'epoch' || (event.kind === 'transfer' && event.state === 'finished')) {
       this.values.onReplaced();
+      this.#reclaimUnseen();
       this.#tickFor = undefined;
       this.#planTick();
     }
     if (this.#application.wasReplaced()) this.events.gap();
     this.#parts.onEvent(event);
+  }
+
+  /** Anything may have been deleted before this validator started, or got its state. */
+  #reclaimUnseen(): void {
+    const { executed: seq, time } = this.replica.state.replicated;
+    this.#reclaimer.onExecuted({ seq, time }, this.#parts.machine.storedBytes, seq > 0);
   }
 
   #certify(from: NodeId, id: number, query: Uint8Array): void {

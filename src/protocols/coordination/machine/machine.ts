@@ -17,7 +17,7 @@ import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, done, refused } from './context.ts';
-import { formatOf, isKnownIn, needsRows, newestFormat } from './formats.ts';
+import { featuresOf, formatOf, isKnownIn, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
@@ -97,6 +97,10 @@ export class CoordinationMachine implements Application {
 
   get format(): number {
     return formatOf(this.hasRows, this.#rows.format);
+  }
+
+  get expiresReplies(): boolean {
+    return featuresOf(this.format).dropsBlank;
   }
 
   get hasRows(): boolean {

@@ -315,7 +315,7 @@ function withoutResult(outcome: CommandOutcome, asked: RequestContext): QuorateE
     case 'forgotten':
       return new QuorateError(
         'UNKNOWN_OUTCOME',
-        'The validators dropped the session of this node to make room for other nodes. The command may have run before that. Read the state before you repeat it.',
+        'The validators dropped the session of this node to make room for other nodes, or its reply after minutes without contact. The command may have run before that. Read the state before you repeat it.',
         { reason: 'session-forgotten', validators: group.validators, f: group.f },
       );
     case 'overloaded':

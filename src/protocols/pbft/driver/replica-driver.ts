@@ -60,6 +60,8 @@ const maxOnThread = 6;
 /** Limits on one peer's messages queued behind a verification. They fit the largest message and a few more. */
 const maxWaiting = 256;
 const maxWaitingBytes = 32 << 20;
+/** The commands before a stable checkpoint leave the disk after this time. */
+const compactMs = 60_000;
 
 type Outward = Extract<Effect, { type: 'send' | 'event' }>;
 
@@ -84,6 +86,7 @@ export class ReplicaDriver {
   readonly #parts: ReplicaDriverParts;
   readonly #state: ReplicaState;
   readonly #alarm: Alarm;
+  readonly #compacting: Alarm;
   #running = false;
   /** Position in the log of the last record written. */
   #written: number;
@@ -109,6 +112,9 @@ export class ReplicaDriver {
     this.#alarm = new Alarm(parts.clock, () => {
       if (this.#running) this.#feed({ type: 'wake' });
     });
+    this.#compacting = new Alarm(parts.clock, () => {
+      if (parts.log.compact()) this.#compactSoon();
+    });
     parts.log.listen({
       onDurable: () => this.#release(),
       onFailed: (error) => this.fail(error),
@@ -124,6 +130,7 @@ export class ReplicaDriver {
   stop(): void {
     this.#running = false;
     this.#alarm.cancel();
+    this.#compacting.cancel();
     this.#fetch?.abort();
     this.#gated.length = 0;
     this.#inputs.length = 0;
@@ -325,12 +332,19 @@ export class ReplicaDriver {
     if (!this.#running) return;
     if (effect.type === 'event') {
       const { event } = effect;
-      if (event.kind === 'stable') this.#parts.checkpoints?.onStable(event.seq, event.reference);
+      if (event.kind === 'stable') {
+        this.#parts.checkpoints?.onStable(event.seq, event.reference);
+        this.#compactSoon();
+      }
       this.#parts.onEvent(event);
       return;
     }
     const bytes = encodeMessage(effect.message);
     for (const peer of effect.to) this.#parts.send(peer, bytes);
+  }
+
+  #compactSoon(): void {
+    this.#compacting.setBy(this.#parts.clock.now() + compactMs);
   }
 
   /** Stops this replica because of an error, and reports that. */

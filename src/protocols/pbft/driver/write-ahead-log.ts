@@ -6,7 +6,7 @@
  * turn share a write. While the disk is quick (disk-pace.ts), a small batch is written by this thread instead, once the
  * event loop has read its sockets and sent what was ready.
  *
- * Compaction starts when the file has grown enough and a checkpoint has made most of it obsolete. The records that
+ * Compaction starts on request, or when the file has grown and a checkpoint has made most of it obsolete. The records that
  * `recordsToKeep` returns are written to a second file while appends continue. Then, between two batches, the second
  * file gets the remaining records and its header, and is renamed over the first. The next batch is written only after
  * the directory is synced. So whichever file survives a crash holds every acknowledged record. A half-written second
@@ -44,6 +44,8 @@ export interface WriteAheadLog {
    * `close`, the record is dropped and its position never becomes durable. Do not modify the record afterwards.
    */
   append(record: LogRecord): number;
+  /** Starts to remove from the disk what checkpoints have made obsolete. Returns false once nothing of that is left. */
+  compact(): boolean;
   /** Everything up to this position is on disk; 0 at first. */
   readonly durable: number;
   /** A listener must not throw: what it throws becomes an uncaught exception. */
@@ -67,6 +69,8 @@ export const nextLogName = 'pbft.log.next';
 
 /** Compaction copies new records while appends continue, until at most this many bytes remain. */
 const switchBelowBytes = 64 << 10;
+/** A log that is compacted before it is full gets this share of the reserve. It gets all when it outgrows that. */
+const quietShare = 1 / 16;
 
 /**
  * Opens the log of the group `groupId` in `<directory>/pbft.log` (0600; the directory is created with 0700). The caller
@@ -96,11 +100,11 @@ export async function openLog(
   const content = await files.read(logName);
   const recovered = content === undefined ? [] : recordsOf(content, file, groupId);
   const kept = recordsToKeep(recovered);
-  const begin = async (records: readonly LogRecord[]): Promise<LogWriter> => {
+  const begin = async (records: readonly LogRecord[], reserved: number): Promise<LogWriter> => {
     const writer = await LogWriter.create(files, nextLogName, groupId);
     try {
       await writer.append(records);
-      await writer.reserve(reserveBytes);
+      await writer.reserve(reserved);
     } catch (error) {
       await writer.close();
       await discard();
@@ -116,7 +120,7 @@ export async function openLog(
     await files.rename(nextLogName, logName);
     await files.sync();
   };
-  const writer = await begin(kept);
+  const writer = await begin(kept, reserveBytes);
   try {
     await install(writer);
   } catch (error) {
@@ -137,7 +141,7 @@ function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogR
 interface FileLogParts {
   readonly writer: LogWriter;
   /** Writes the records to a second file. */
-  readonly begin: (records: readonly LogRecord[]) => Promise<LogWriter>;
+  readonly begin: (records: readonly LogRecord[], reserveBytes: number) => Promise<LogWriter>;
   /** Removes a second file that will never be the log. Never rejects. */
   readonly discard: () => Promise<void>;
   /** Makes the second file the log. */
@@ -167,6 +171,9 @@ class FileLog implements WriteAheadLog {
   #queue: LogRecord[] = [];
   #queuedBytes = 0;
   #appended = 0;
+  #reserveBytes: number;
+  /** A checkpoint has followed the start of the last compaction. */
+  #hasObsolete = false;
   /** Defined while a write is in progress. Never rejects. */
   #draining: Promise<void> | undefined;
   #compaction: Compaction | undefined;
@@ -179,6 +186,7 @@ class FileLog implements WriteAheadLog {
     this.recovered = recovered;
     this.#writer = parts.writer;
     this.#live = [...kept];
+    this.#reserveBytes = parts.reserveBytes;
   }
 
   releaseRecovered(): void {
@@ -263,15 +271,25 @@ class FileLog implements WriteAheadLog {
     }
     if (!batch.some(({ kind }) => kind === 'checkpoint')) return;
     this.#live = recordsToKeep(this.#live);
-    const due = Math.max((this.#parts.reserveBytes * 3) / 4, sizeOf(this.#live));
-    if (this.#compaction === undefined && this.#writer.grownBytes > due) this.#startCompaction();
+    this.#hasObsolete = true;
+    const due = Math.max((this.#reserveBytes * 3) / 4, sizeOf(this.#live));
+    if (this.#compaction === undefined && this.#writer.grownBytes > due) this.#startCompaction(1);
   }
 
-  #startCompaction(): void {
+  compact(): boolean {
+    if (this.#failure !== undefined || this.#closed !== undefined) return false;
+    if (this.#hasObsolete && this.#compaction === undefined) this.#startCompaction(quietShare);
+    return this.#compaction !== undefined;
+  }
+
+  #startCompaction(share: number): void {
+    this.#hasObsolete = false;
+    this.#reserveBytes = Math.ceil(share * this.#parts.reserveBytes);
     const finished = this.#parts
-      .begin([...this.#live]) // A copy: later records go to `missing`, and must not be written twice.
+      .begin([...this.#live], this.#reserveBytes) // A copy: later records go to `missing`, and must not be written twice.
       .then((writer) => this.#catchUp(writer))
       .catch((error: unknown) => {
+        this.#hasObsolete = true;
         // Running out of file descriptors is not a disk failure. Keep the current log; the next checkpoint retries.
         if (isOneOf(error, ...outOfDescriptors)) this.#compaction = undefined;
         else this.#fail(error);
@@ -300,8 +318,9 @@ class FileLog implements WriteAheadLog {
     if (missing.length > 0) await writer.append(missing);
     await this.#writer.close();
     this.#writer = writer;
-    this.#compaction = undefined;
     await this.#parts.install(writer);
+    // Not earlier: the next compaction uses the same name.
+    this.#compaction = undefined;
     return [];
   }
 
@@ -362,6 +381,7 @@ export function createMemoryLog(): WriteAheadLog {
   return {
     recovered: [],
     releaseRecovered: () => undefined,
+    compact: () => false,
     bytes: 0,
     get durable() {
       return durable;

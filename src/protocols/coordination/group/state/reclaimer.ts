@@ -1,13 +1,15 @@
 /**
- * Gives the disk space of deleted rows back in a quiet group. Their pages stay until a later checkpoint is stable, and
- * checkpoints come only with batches. So if much was deleted and no checkpoint follows, a validator orders ticks up to
- * the next one. Validators of any release take those.
+ * Brings a quiet group to its next checkpoint. Deleted rows, and the commands that wrote them, stay on disk until a later
+ * checkpoint is stable, and checkpoints come only with batches. So if none follows a change, a validator orders ticks up
+ * to the next one: soon if that frees much space, and otherwise in time for erasure. Validators of any release take ticks.
  */
 import { QuorateError } from '../../../../base/errors.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
+import { eraseAfterMs } from '../../../../storage/erasure.ts';
+import { keepRepliesMs } from '../../../pbft/sessions.ts';
 
-/** What is worth a checkpoint. The pages tell rows from large values, whose space returns without one. */
+/** What is worth an early checkpoint. The pages tell rows from large values, whose space returns without one. */
 const leastBytes = 1 << 20;
 const leastPages = 32;
 /** How long other commands have to reach the checkpoint, in milliseconds. */
@@ -30,7 +32,12 @@ export class Reclaimer {
   readonly #alarm: Alarm;
   /** The most bytes in use since the last checkpoint. That is unknown for the batches before a start. */
   #mostBytes = Number.POSITIVE_INFINITY;
-  #isDue = false;
+  /** The agreed time of the last change. */
+  #changedAt = Number.NEGATIVE_INFINITY;
+  // On the monotonic clock.
+  #dueAt = Number.POSITIVE_INFINITY;
+  #wastefulSince = Number.POSITIVE_INFINITY;
+  #tickedAt = Number.NEGATIVE_INFINITY;
   #isTicking = false;
 
   constructor(parts: ReclaimerParts) {
@@ -38,35 +45,49 @@ export class Reclaimer {
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
   }
 
-  /** Call it at the start, and after each batch. */
-  onExecuted(seq: number, usedBytes: number): void {
-    const { interval, deadPages } = this.#parts;
-    this.#mostBytes = seq % interval === 0 ? usedBytes : Math.max(this.#mostBytes, usedBytes);
-    this.#isDue = this.#mostBytes - usedBytes >= leastBytes && deadPages() >= leastPages;
-    if (!this.#isDue) this.#alarm.set(Number.POSITIVE_INFINITY);
-    else if (!this.#isTicking) this.#plan();
+  /** Call it at the start, and after each batch. One that only advanced the time is no change, so the ticks end. */
+  onExecuted(
+    { seq, time }: { readonly seq: number; readonly time: number },
+    usedBytes: number,
+    isChange: boolean,
+  ): void {
+    const { clock, interval, deadPages } = this.#parts;
+    const isCheckpoint = seq % interval === 0;
+    if (isChange) this.#changedAt = time;
+    if (isCheckpoint) this.#dueAt = Number.POSITIVE_INFINITY;
+    // A checkpoint holds the recent replies, so another one must follow it.
+    if (isChange || (isCheckpoint && time - this.#changedAt < keepRepliesMs))
+      this.#dueAt = Math.min(this.#dueAt, clock.now() + eraseAfterMs);
+    this.#mostBytes = isCheckpoint ? usedBytes : Math.max(this.#mostBytes, usedBytes);
+    const freesMuch = this.#mostBytes - usedBytes >= leastBytes && deadPages() >= leastPages;
+    this.#wastefulSince = freesMuch ? Math.min(this.#wastefulSince, clock.now()) : Number.POSITIVE_INFINITY;
+    if (!this.#isTicking) this.#plan();
   }
 
   stop(): void {
-    this.#isDue = false;
+    this.#dueAt = this.#wastefulSince = Number.POSITIVE_INFINITY;
     this.#alarm.cancel();
   }
 
+  get #wantedAt(): number {
+    return Math.min(this.#dueAt, this.#wastefulSince);
+  }
+
   #plan(): void {
-    const { clock, rank } = this.#parts;
-    this.#alarm.setBy(clock.now() + waitMs * (1 + rank()));
+    this.#alarm.set(Math.max(this.#wantedAt, this.#tickedAt) + waitMs * (1 + this.#parts.rank()));
   }
 
   async #tick(): Promise<void> {
-    const { interval, tick, onError } = this.#parts;
+    const { clock, interval, tick, onError } = this.#parts;
     this.#isTicking = true;
     try {
-      for (let ticks = 0; this.#isDue && ticks < interval; ticks++) await tick();
+      for (let ticks = 0; this.#wantedAt <= clock.now() && ticks < interval; ticks++) await tick();
     } catch (error) {
       // Without a quorum there is no checkpoint. It is tried again.
-      if (!(error instanceof QuorateError)) onError(error, 'giving back the space of deleted rows');
+      if (!(error instanceof QuorateError)) onError(error, 'removing deleted rows from the disk');
     }
     this.#isTicking = false;
-    if (this.#isDue) this.#plan();
+    this.#tickedAt = clock.now();
+    this.#plan();
   }
 }

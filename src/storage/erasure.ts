@@ -1,0 +1,5 @@
+/**
+ * How long a log may keep what was deleted or overwritten, in milliseconds. All changes within this time share one
+ * rewrite. Data passes at most two such waits and a few short ones, which gives the 15 minutes of docs/data.md.
+ */
+export const eraseAfterMs = 5 * 60_000;

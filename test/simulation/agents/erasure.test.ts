@@ -1,0 +1,111 @@
+import { expect, it } from 'vitest';
+import type { Mesh } from '../../../src/node/mesh.ts';
+import { NodesOnDisk } from './nodes-on-disk.ts';
+
+/** As docs/data.md promises. */
+const boundMs = 15 * 60_000;
+/** SQLite's thread works in real time. Virtual time stands still meanwhile. */
+const forThread = { timeout: 20_000, interval: 250 };
+const secrets = /secret:[\w/-]+;/g;
+const kinds = { sleeping: { idleMs: 1_000 }, eventual: {}, strong: { consistency: 'strong' } } as const;
+const sizes = { small: 100, medium: 20_000, large: 200_000 };
+const ids = Object.keys(kinds).flatMap((kind) => Object.keys(sizes).map((size) => `${kind}/${size}`));
+
+function define(mesh: Mesh): void {
+  for (const [kind, options] of Object.entries(kinds)) {
+    mesh.agents.define(
+      kind,
+      ({ state, save, alarms, streams }) => ({
+        keep: (text: string) => save(text),
+        loaded: () => state,
+        ring: () => undefined,
+        async more(id: string) {
+          await alarms.set('ring', { delayMs: 86_400_000, input: `secret:alarm/${id};` });
+          await alarms.set('soon', { method: 'ring', delayMs: 10, input: `secret:rung/${id};` });
+          await streams.get<string>('answer').pipeFrom([`secret:item/${id};`]);
+        },
+      }),
+      options,
+    );
+  }
+}
+
+interface Keeper {
+  keep(text: string): void;
+  loaded(): unknown;
+  more(id: string): void;
+}
+
+/** Stores secrets in all ways, and returns a function that deletes them. */
+async function store(mesh: Mesh): Promise<() => Promise<void>> {
+  for (const kind of Object.keys(kinds)) {
+    await mesh.agents.get<Keeper>(kind, 'other').keep(`kept:${kind};`);
+    for (const [size, bytes] of Object.entries(sizes)) {
+      const agent = mesh.agents.get<Keeper>(kind, size);
+      for (const version of [1, 2]) await agent.keep(''.padEnd(bytes, `secret:${kind}/${size}/${version};`));
+      await agent.more(`${kind}/${size}`);
+    }
+  }
+  await (await mesh.outbox.cast('eventual/small', 'secret:outbox;', { method: 'ring' })).applied();
+  const workflow = mesh.workflows.define('echo', (flow, _: string) => flow.step('step', () => 'secret:step;'));
+  const run = await workflow.start('secret:input;');
+  await run.result();
+  // Rows reach their file with a checkpoint.
+  for (let count = 0; count < 128; count++) await mesh.coordination.map('filler').set('key', count);
+  return async () => {
+    for (const id of ids) expect(await mesh.agents.delete(id)).toBe(true);
+    await run.delete();
+  };
+}
+
+async function expectStored(nodes: NodesOnDisk): Promise<void> {
+  const files = (): string[] =>
+    [...new Set(nodes.find(secrets).map((found) => found.replace(/.*\/|-wal/g, '')))].sort();
+  await expect.poll(files, forThread).toEqual(['feeds.log', 'pbft.log', 'rows.db', 'states.db', 'values.db']);
+}
+
+it('an idle node erases what was deleted, keeps the rest, and then writes nothing', async () => {
+  await using nodes = new NodesOnDisk(1, 1);
+  const mesh = await nodes.start(0);
+  define(mesh);
+  const erase = await nodes.run(store(mesh));
+  await expectStored(nodes);
+  await nodes.run(erase());
+  await nodes.world.run(boundMs);
+  await expect.poll(() => nodes.find(secrets), forThread).toEqual([]);
+  // Without workflows and agents, it has no session to renew.
+  await nodes.run(mesh.stop());
+  const again = await nodes.start(0);
+  await nodes.world.run(boundMs);
+  const { writes } = nodes;
+  await nodes.world.run(boundMs);
+  expect(nodes.writes).toBe(writes);
+  define(again);
+  for (const kind of Object.keys(kinds))
+    expect(await nodes.run(again.agents.get<Keeper>(kind, 'other').loaded())).toBe(`kept:${kind};`);
+});
+
+it('a cluster erases without the lost host of the agents, which erases when it is back', async () => {
+  await using nodes = new NodesOnDisk(5, 4);
+  for (const index of [0, 1, 2, 3, 4]) await nodes.start(index);
+  const [first, , host, removed, client] = nodes.meshes as [Mesh, Mesh, Mesh, Mesh, Mesh];
+  define(host);
+  await nodes.world.run(3_000);
+  const erase = await nodes.run(store(client));
+  await expectStored(nodes);
+  await nodes.run(first.coordination.validators.remove(removed.id));
+  await nodes.world.run(3_000);
+  // The last reply of the validators to the host has a state.
+  await nodes.run(client.agents.get<Keeper>('sleeping', 'small').loaded());
+  nodes.world.partition(nodes.networks.slice(2, 3));
+  await nodes.run(host.stop());
+  await nodes.world.run(20_000);
+  await nodes.run(erase());
+  await nodes.world.run(boundMs);
+  await expect.poll(() => nodes.find(secrets, [0, 1, 3, 4]), forThread).toEqual([]);
+  expect(nodes.find(secrets, [2])).not.toEqual([]);
+  nodes.world.heal();
+  await nodes.start(2);
+  await nodes.world.run(boundMs);
+  await expect.poll(() => nodes.find(secrets), forThread).toEqual([]);
+});
