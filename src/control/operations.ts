@@ -13,6 +13,7 @@ import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { infrastructure } from './operations/infrastructure.ts';
+import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
 import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
@@ -40,6 +41,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     endMember,
     agents,
     agentsList,
+    ...keyedAgents,
     ...supervision,
     call,
     ...calls,

@@ -36,7 +36,7 @@ const doubtfulStates = [
 export function paintState(state: string): string {
   if (goodStates.includes(state)) return paint.green(state);
   if (doubtfulStates.includes(state)) return paint.yellow(state);
-  return ['left', 'withdrawn', 'undone'].includes(state) ? paint.dim(state) : paint.red(state);
+  return ['left', 'withdrawn', 'undone', 'queued'].includes(state) ? paint.dim(state) : paint.red(state);
 }
 
 /** Formats a table whose columns are as wide as their widest cell. Cells may contain colour codes. */

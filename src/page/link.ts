@@ -102,14 +102,23 @@ async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
   }
 }
 
+/** The fields with ids that the page sends back. Users choose keys, so two ids must never be shown alike. */
+const idFields = new Set(['id', 'key', 'after', 'agent', 'parent', 'child', 'behind', 'rerunOf', 'rerunAs']);
+
+/** A reviver for `JSON.parse`, which turns an id as it is shown into the id itself. */
+export function withTrueIds(field: string, value: unknown): unknown {
+  if (typeof value !== 'string' || !idFields.has(field)) return value;
+  return value.replace(/\\u\{([\da-f]{1,5})\}/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
+}
+
 /**
  * Escapes characters that could reverse or hide text. Leaves `input` unchanged, because it is sent back to the node.
  */
-function readable(value: unknown, key?: string): unknown {
-  if (typeof value === 'string') return printable(value);
+function readable(value: unknown, key = ''): unknown {
+  if (typeof value === 'string') return printable(idFields.has(key) ? value.replaceAll('\\u{', '\\u{5c}u{') : value);
   if (typeof value !== 'object' || value === null || key === 'input') return value;
   if (Array.isArray(value)) return value.map((item) => readable(item));
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, readable(item, name)]));
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [printable(name), readable(item, name)]));
 }
 
 /** Keeps the overview stream open while the page is visible, and reconnects after a failure. */

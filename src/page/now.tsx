@@ -2,7 +2,7 @@
 
 import { headlineOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
-import type { Tone } from '../control/overview/words.ts';
+import { censusOf, type Tone } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Ago, count, Dot, isThere, linkTo, plural, useMesh } from './pieces.tsx';
 
@@ -16,14 +16,14 @@ const toneOf: Readonly<Record<Concern['sort'], Tone>> = {
 /** Shows the summary. `isLost` means that the queried node does not answer, so the current state is unknown. */
 export function Now({ isLost }: { readonly isLost: boolean }) {
   const { mesh } = useMesh();
-  const { concerns, members, agents } = mesh;
+  const { concerns, members } = mesh;
   const all = members.filter(({ state }) => state !== 'left');
   const there = all.filter(({ state }) => isThere(state));
   const zones = new Set(there.map(({ zone }) => zone)).size;
   const facts = [
     there.length === all.length ? plural(all.length, 'node') : `${there.length} of ${plural(all.length, 'node')}`,
     ...(zones > 1 ? [`${count(zones)} zones`] : []),
-    plural(agents.length, 'agent'),
+    plural(censusOf(mesh).total, 'agent'),
   ];
   const { text, said } = isLost ? { text: `${mesh.node.name} does not answer.` } : headlineOf(mesh);
   return (

@@ -1,8 +1,9 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
 
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
-import { toneOf } from '../control/overview/words.ts';
+import { censusOf, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
+import { Kind } from './keyed.tsx';
 import {
   Ago,
   count,
@@ -66,7 +67,8 @@ function Holding({ sort, name, node, agent, purpose, isHeld, since, act }: Hold)
 
 export function Agents() {
   const { mesh } = useMesh();
-  const { agents, calls } = mesh;
+  const { kinds, calls } = mesh;
+  const { total: inAll, others: agents } = censusOf(mesh);
   const groups = new Map<string, AgentRow[]>();
   for (const agent of agents) {
     const names = agent.capabilities.length > 0 ? agent.capabilities : [agent.kind ?? 'without a capability'];
@@ -77,9 +79,12 @@ export function Agents() {
   const sum = (all: readonly AgentRow[], what: 'running' | 'queued'): number =>
     all.reduce((total, { id }) => total + (busy.get(id)?.[what] ?? 0), 0);
   const ordered = [...groups].sort(([a, all], [b, others]) => others.length - all.length || a.localeCompare(b));
-  if (agents.length === 0) return null;
+  if (agents.length + kinds.length === 0) return null;
   return (
-    <Section title="Agents" note={plural(agents.length, 'agent')}>
+    <Section title="Agents" note={plural(inAll, 'agent')}>
+      <Few of={kinds} most={8}>
+        {(some) => some.map((row) => <Kind key={row.kind} {...row} />)}
+      </Few>
       <Few of={ordered} most={8}>
         {(some) =>
           some.map(([name, all]) => (
@@ -328,7 +333,7 @@ export function RecentEvents() {
 export function Unused() {
   const { mesh } = useMesh();
   const unused = [
-    ...(mesh.agents.length === 0 ? [['Agents', "mesh.registry.register('ada', handler)"]] : []),
+    ...(mesh.agents.length + mesh.kinds.length === 0 ? [['Agents', "mesh.registry.register('ada', handler)"]] : []),
     ...(mesh.queues.length === 0 ? [['Tasks', "mesh.coordination.tasks('builds').add(…)"]] : []),
     ...(mesh.runs.length === 0 ? [['Workflows', "mesh.workflows.define('release', …)"]] : []),
     ...(mesh.schedules.length === 0 ? [['Schedules', "mesh.schedules.set('digest', …)"]] : []),

@@ -68,6 +68,14 @@ export function Title({ children, sort }: { readonly children: string; readonly 
   );
 }
 
+export function Problem({ text }: { readonly text: string | undefined }) {
+  return text === undefined ? null : (
+    <p class="lost" role="alert">
+      {text}
+    </p>
+  );
+}
+
 export function Facts({ of }: { readonly of: Readonly<Record<string, string | undefined>> }) {
   return (
     <dl class="facts">

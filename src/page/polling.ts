@@ -1,6 +1,6 @@
 /** Reads from the node what the overview does not include. */
 import { useEffect, useState } from 'preact/hooks';
-import { askOnce, nextChange } from './link.ts';
+import { askOnce, nextChange, withTrueIds } from './link.ts';
 
 interface Polled<Answer> {
   readonly answer?: Answer;
@@ -22,7 +22,7 @@ export function useAnswer<Answer>(operation: string, input: object, version?: st
     const look = async (): Promise<void> => {
       while (!signal.aborted) {
         const began = performance.now();
-        const next = await askOnce<Answer>(operation, JSON.parse(text), signal).then(
+        const next = await askOnce<Answer>(operation, JSON.parse(text, withTrueIds), signal).then(
           (answer) => ({ answer }),
           (error: Error) => ({ problem: error.message }),
         );

@@ -4,7 +4,7 @@ import { duration } from '../base/reporting/duration.ts';
 import type { RunPage, RunWait } from '../control/overview/details.ts';
 import { Acts } from './acts.tsx';
 import { Text, Unfolding, Values } from './excerpts.tsx';
-import { Ago, count, Dot, linkTo, NodeName, plural, State, Title } from './pieces.tsx';
+import { Ago, count, Dot, linkTo, NodeName, Problem, plural, State, Title } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { Timeline } from './timeline.tsx';
 
@@ -19,11 +19,7 @@ export function RunSheet({ id }: { readonly id: string }) {
   return (
     <>
       <Title sort={run === undefined ? 'run' : `run of ${run.workflow}`}>{id}</Title>
-      {problem !== undefined && (
-        <p class="lost" role="alert">
-          {problem}
-        </p>
-      )}
+      <Problem text={problem} />
       {run !== undefined && (
         <>
           <Summary {...run} />
@@ -43,7 +39,12 @@ export function RunSheet({ id }: { readonly id: string }) {
 
 function Summary(run: RunPage) {
   const { state, node, startedAt, endedAt, now, version, continued, trouble, waits, acts } = run;
-  const relatives = { 'child of': run.parent, 'rerun of': run.rerunOf, 'run again as': run.rerunAs };
+  const relatives = {
+    'queued behind': run.behind,
+    'child of': run.parent,
+    'rerun of': run.rerunOf,
+    'run again as': run.rerunAs,
+  };
   const [first, ...causes] = trouble;
   const tone = state === 'waiting' ? 'doubtful' : 'bad';
   return (

@@ -1,7 +1,12 @@
-/** Searches all named items of the overview. */
+/** Searches all named items of the overview, and the keys of agents that sleep. */
+
+import { printable } from '../base/reporting/printable.ts';
+import type { KeyedRow } from '../control/overview/details.ts';
 import type { Overview } from '../control/overview/overview.ts';
-import { type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
-import { Dot, Few, linkTo, useMesh } from './pieces.tsx';
+import { kindInWords, type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
+import { keysPerPage } from './keyed.tsx';
+import { Dot, Few, linkTo, Problem, useMesh } from './pieces.tsx';
+import { useAnswer } from './polling.ts';
 
 interface Found {
   readonly sort: string;
@@ -15,10 +20,29 @@ interface Found {
 export function Results({ of, onLeave }: { readonly of: string; readonly onLeave: () => void }) {
   const { mesh } = useMesh();
   const words = of.toLowerCase().split(/\s+/).filter(Boolean);
-  const found = everything(mesh).filter(({ sort, name, about }) => {
+  const known = everything(mesh).filter(({ sort, name, about }) => {
     const text = `${sort} ${name} ${about}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
+  const prefix = of.trim();
+  const { answer = [], problem } = useAnswer<readonly KeyedRow[]>(
+    'agents find',
+    { prefix, limit: keysPerPage },
+    prefix,
+  );
+  // The answer may still be that to an earlier text.
+  const keyed = answer
+    .filter(({ id }) => id.includes(printable(prefix)))
+    .map(
+      ({ id, state }): Found => ({
+        sort: 'agent',
+        name: id,
+        about: state,
+        tone: toneOf(state),
+        href: linkTo('agent', id),
+      }),
+    );
+  const found = [...keyed, ...known.filter(({ href }) => !keyed.some((one) => one.href === href))];
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (step === undefined && event.key !== 'Escape') return;
@@ -32,7 +56,9 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
     <section id="results" aria-label="Search results" onKeyDown={onKeyDown}>
       <p class="lead" role="status">
         {found.length === 0 ? `Nothing here is called “${of}”.` : `${found.length} found`}
+        {keyed.length === keysPerPage && '. More keys may begin like this.'}
       </p>
+      <Problem text={problem && `Agents that sleep were not searched. ${problem}`} />
       <Few of={found} most={50}>
         {(some) => (
           <ul class="rows">
@@ -68,6 +94,15 @@ function everything(mesh: Overview): Found[] {
         href: linkTo('agent', id),
       };
     }),
+    ...mesh.kinds.map(
+      (row): Found => ({
+        sort: 'kind',
+        name: row.kind,
+        about: kindInWords(row),
+        tone: 'good',
+        href: linkTo('kind', row.kind),
+      }),
+    ),
     ...mesh.holds.map(({ sort, name, node, agent, purpose, isHeld }) => {
       return {
         sort,

@@ -1,5 +1,6 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
 import { useEffect, useRef } from 'preact/hooks';
+import { KeyedSheet, KindSheet } from './keyed.tsx';
 import { Ago, Command, Facts, figure, Line, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { RunSheet } from './run.tsx';
@@ -10,6 +11,7 @@ import { QueueSheet } from './work.tsx';
 const sheets = {
   node: NodeSheet,
   agent: AgentSheet,
+  kind: KindSheet,
   variable: VariableSheet,
   run: RunSheet,
   queue: QueueSheet,
@@ -123,6 +125,17 @@ interface AgentAnswer {
 }
 
 function AgentSheet({ id }: Of) {
+  const { kinds, agents } = useMesh().mesh;
+  // A record outlasts the last host of its kind.
+  const isAway = id.includes('/') && !agents.some((one) => one.id === id);
+  return isAway || kinds.some(({ kind }) => id.startsWith(`${kind}/`)) ? (
+    <KeyedSheet id={id} />
+  ) : (
+    <RegisteredSheet id={id} />
+  );
+}
+
+function RegisteredSheet({ id }: Of) {
   const { mesh } = useMesh();
   const agent = mesh.agents.find((one) => one.id === id);
   const { answer } = useAnswer<readonly AgentAnswer[]>('agents', { criteria: { id } });

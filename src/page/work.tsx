@@ -1,12 +1,14 @@
 /** The queues and the runs, and the details of one queue. */
-import type { GroupLimits } from '../control/overview/overview.ts';
-import { heldBackInWords, limitsInWords, toneOf } from '../control/overview/words.ts';
+import type { GroupLimits, RunRow } from '../control/overview/overview.ts';
+import { heldBackInWords, limitsInWords, notableFirst, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
 import { Ago, count, Dot, Facts, Few, linkTo, NodeName, plural, Section, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
 const taskStates = ['done', 'running', 'asking', 'ready', 'waiting', 'failed', 'cancelled'] as const;
+/** As many as the overview has. */
+const newestRuns = 100;
 
 export function Work() {
   const { mesh } = useMesh();
@@ -31,37 +33,54 @@ export function Work() {
           </a>
         );
       })}
-      {runs.length > 0 && (
-        <Few of={runs} most={6}>
-          {(some) => (
-            <ul class="rows">
-              {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor }) => (
-                <li key={id}>
-                  <Dot tone={toneOf(state)} />
-                  <div>
-                    <a href={linkTo('run', id)}>
-                      <b>{id}</b>
-                    </a>{' '}
-                    <small>{workflow}</small>
-                    <p>
-                      {state}, {plural(steps, 'step')} done
-                      {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
-                      {node !== undefined && (
-                        <>
-                          , on <NodeName id={node} />
-                        </>
-                      )}
-                    </p>
-                  </div>
-                  <Ago at={startedAt} />
-                </li>
-              ))}
-            </ul>
-          )}
-        </Few>
+      <Runs of={runs} />
+      {runs.length >= newestRuns && (
+        <Unfolding title="Look for older failed runs">
+          <FailedRuns />
+        </Unfolding>
       )}
     </Section>
   );
+}
+
+export function Runs({ of }: { readonly of: readonly RunRow[] }) {
+  return (
+    <Few of={notableFirst(of)} most={6}>
+      {(some) => (
+        <ul class="rows">
+          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, error }) => (
+            <li key={id}>
+              <Dot tone={toneOf(state)} />
+              <div>
+                <a href={linkTo('run', id)}>
+                  <b>{id}</b>
+                </a>{' '}
+                <small>{workflow}</small>
+                <p>
+                  {state}, {plural(steps, 'step')} done
+                  {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
+                  {node !== undefined && (
+                    <>
+                      , on <NodeName id={node} />
+                    </>
+                  )}
+                </p>
+                {error !== undefined && <p>{error}</p>}
+              </div>
+              <Ago at={startedAt} />
+            </li>
+          ))}
+        </ul>
+      )}
+    </Few>
+  );
+}
+
+/** The node may have to read all runs, so it is asked only once. */
+function FailedRuns() {
+  const { answer, problem } = useAnswer<readonly RunRow[]>('workflows failures', {}, 'once');
+  if (answer === undefined) return <p class="soft">{problem ?? 'Reading …'}</p>;
+  return answer.length === 0 ? <p class="soft">No run that is kept has failed.</p> : <Runs of={answer} />;
 }
 
 export function QueueSheet({ id }: { readonly id: string }) {

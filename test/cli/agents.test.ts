@@ -109,7 +109,7 @@ it('doctor names an agent whose factory keeps failing, before the mesh gives it 
   const [node] = simulation.nodes;
   node.agents.define('scribe', () => Promise.reject(new Error('no API key')), { count: 1 });
   while (node.agents.list()[0]?.error === undefined) await simulation.advance(10);
-  expect(concernsOfWork({ queues: [], runs: [], schedules: [], agents: agentsOf(node) })).toMatchObject([
+  expect(concernsOfWork({ queues: [], runs: [], schedules: [], agents: agentsOf(node) }, Date.now())).toMatchObject([
     { what: 'Agent scribe-1 does not run', why: expect.stringContaining('no API key') },
   ]);
 });

@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { createMesh, type Mesh, NonRetryableError } from '../../src/index.ts';
 import { dashboard } from '../../src/integrations/web/dashboard.ts';
 import { type SiteServer, serveSites } from '../../src/integrations/web/sites.ts';
+import { defineAccounts } from '../control/operations/accounts.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () => {
@@ -37,6 +38,30 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
   const button = (name: string) => page.getByRole('button', { name, exact: true }).last();
   const sheet = () => page.getByRole('dialog');
   const step = (name: string) => sheet().locator('.timeline li', { has: page.getByText(name, { exact: true }) });
+
+  it('finds agents that sleep, tells similar keys apart, and shows what they have as text', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    const accounts = defineAccounts(mesh);
+    const [ada, twin] = [accounts.get(`${markup}\u202e`), accounts.get(`${markup}\\u{202e}`)];
+    await Promise.all([ada.note(markup.repeat(10_000)), twin.note('the twin')]);
+    await expect(ada.charge('card declined')).rejects.toThrow();
+    for (const { id } of [ada, twin]) await mesh.agents.stop(id);
+    await page.getByText('1 node, 2 agents.').waitFor();
+    await page.getByText('0 awake, 2 asleep').click();
+    await page.getByLabel('Key begins with').fill(`${markup}\\`);
+    await sheet().getByRole('link', { name: '5c' }).click();
+    await sheet().getByText('the twin').waitFor();
+    await page.keyboard.press('Escape');
+    await page.getByLabel('Search everything').fill('<img');
+    await page.getByRole('link', { name: `account/${markup}\\u{202e}`, exact: true }).click();
+    await sheet().getByText('This is the beginning of').waitFor();
+    expect(await sheet().innerText()).toMatch(/asleep.*"note": "<img.*2 items.*card declined.*remind.*news/s);
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await sheet().evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
+    await sheet().getByRole('link', { name: '/charge:' }).click();
+    await button('Run again').waitFor();
+    expect(await mesh.agents.kinds()).toMatchObject([{ awake: 0 }]);
+  });
 
   it('does not give a click to a question that has come under the pointer', async () => {
     const agent = mesh.workflows.define('agent', async (flow) => {

@@ -2,7 +2,14 @@
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
-import { ticksInWords, toneOf, toneOfSchedule } from '../../control/overview/words.ts';
+import {
+  censusOf,
+  kindInWords,
+  notableFirst,
+  ticksInWords,
+  toneOf,
+  toneOfSchedule,
+} from '../../control/overview/words.ts';
 import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
 import { beside, row, signOf, wrap } from './lines.ts';
 
@@ -20,11 +27,11 @@ export function screenOf(mesh: Overview, columns: number, now: number): string[]
 }
 
 function head(mesh: Overview, width: number, now: number): string[] {
-  const { node, members, agents, concerns } = mesh;
+  const { node, members, concerns } = mesh;
   const alive = members.filter(({ state }) => state === 'alive').length;
   const { text, said } = headlineOf(mesh);
   return [
-    paint.dim(`${node.mesh}: ${plural(alive, 'node')}, ${plural(agents.length, 'agent')}; asked ${node.name}`),
+    paint.dim(`${node.mesh}: ${plural(alive, 'node')}, ${plural(censusOf(mesh).total, 'agent')}; asked ${node.name}`),
     '',
     ...wrap(text, width).map((line) => paint.bold(line)),
     ...concerns.flatMap((concern) => describe(concern, concern === said, width, now)),
@@ -63,13 +70,13 @@ function few<Item>(title: string, items: readonly Item[], line: (item: Item) => 
 }
 
 function main(mesh: Overview, width: number, now: number): string[] {
-  const { members, holds, queues, runs, agents, calls, variables, breakers, limits, monitors } = mesh;
+  const { members, holds, queues, runs, kinds = [], calls, variables, breakers, limits, monitors } = mesh;
   const names = new Map(members.map(({ id, name }) => [id, name]));
   const nameOf = (node: string | undefined): string => (node === undefined ? '' : (names.get(node) ?? node.slice(-8)));
   const there = members.filter(({ state }) => state !== 'left');
   const zones = [...Map.groupBy(there, ({ zone }) => zone)];
   const byCapability = new Map<string, number>();
-  for (const { capabilities, kind } of agents) {
+  for (const { capabilities, kind } of censusOf(mesh).others) {
     for (const name of capabilities.length > 0 ? capabilities : [kind ?? 'without a capability']) {
       byCapability.set(name, (byCapability.get(name) ?? 0) + 1);
     }
@@ -98,14 +105,19 @@ function main(mesh: Overview, width: number, now: number): string[] {
       const about = `${isHeld ? '' : 'wanted by '}${agent === undefined ? '' : `${agent} on `}${nameOf(node)}${purpose ? `: ${purpose}` : ''}`;
       return row({ tone: isHeld ? 'good' : 'doubtful', name, about }, width);
     }),
-    ...few('Work', [...queues.map(queueRow), ...runs.map((run) => runRow(run, nameOf, now))], (line) =>
+    ...few('Work', [...queues.map(queueRow), ...notableFirst(runs).map((run) => runRow(run, nameOf, now))], (line) =>
       row(line, width),
     ),
     ...schedulesOf(mesh, width, now),
     ...few(
       'Agents',
-      [...byCapability].sort(([, a], [, b]) => b - a),
-      ([name, number]) => row({ tone: 'good', name, about: plural(number, 'agent') }, width),
+      [
+        ...kinds.map((one) => ({ name: one.kind, about: kindInWords(one) })),
+        ...[...byCapability]
+          .sort(([, a], [, b]) => b - a)
+          .map(([name, number]) => ({ name, about: plural(number, 'agent') })),
+      ],
+      (line) => row({ tone: 'good', ...line }, width),
     ),
     ...few('Queued messages', busy, ({ agent, queued, running }) =>
       row({ tone: 'doubtful', name: agent, about: `${queued} queued, ${running} running` }, width),

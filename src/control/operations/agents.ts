@@ -7,6 +7,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, flag, oneOf, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, operation, type Reader } from '../operation.ts';
+import { act } from '../overview/actions.ts';
 import * as replies from '../replies.ts';
 import { fieldsOf, typeOf } from '../schema-text.ts';
 import { paint, paintState, table } from '../text.ts';
@@ -76,7 +77,8 @@ export const agents = operation({
     const only = absent.filter((agent) => agent.id === id);
     if (only.length > 0) return only;
     const others = [...mesh.registry.query().map((record) => record.id), 'start', 'stop', 'move'];
-    const text = `There is no agent '${id}'${didYouMean(id, others)}. See all with 'quorate agents'.`;
+    const asleep = id.includes('/') ? ` If it is asleep: ${act('Inspect', 'inspect', { id }).command}` : '';
+    const text = `There is no agent '${id}'${didYouMean(id, others)}. See all with 'quorate agents'.${asleep}`;
     throw new QuorateError('NOT_FOUND', text, { id });
   },
   text(answer, reader, asked) {

@@ -28,12 +28,13 @@ export const doctor = operation({
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   const held = await readWork(mesh, signal).catch(messageOf);
   const work = typeof held === 'string' ? nothingHeld : held;
-  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }).map(({ what, why, advice, acts = [] }) =>
-    warn(
-      'work',
-      why === undefined ? what : `${what}: ${why}`,
-      [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
-    ),
+  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }, Date.now()).map(
+    ({ what, why, advice, acts = [] }) =>
+      warn(
+        'work',
+        why === undefined ? what : `${what}: ${why}`,
+        [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
+      ),
   );
   return typeof held === 'string' ? [...findings, workUnread(held)] : findings;
 }

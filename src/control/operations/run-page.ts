@@ -7,16 +7,23 @@ import { preview } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { act, approvalsOf, cancellingOf } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
-import { errorExcerptOf, errorLines, excerptOf, unread } from '../overview/excerpts.ts';
+import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import type { Action } from '../overview/overview.ts';
+import {
+  failureOf,
+  queuedBehind,
+  type Run,
+  rowsOf,
+  type Status,
+  shownState,
+  type WaitOptions,
+} from '../overview/runs.ts';
 import { queue } from './queues.ts';
-import { failureOf, id, oneStep, type Run, type Status, type Step, type WaitOptions } from './runs.ts';
+import { id, oneStep, type Step } from './runs.ts';
 
 const maxSteps = 100;
 /** The number of open children whose state is read. */
 const maxChildren = 16;
-/** A larger value is not fetched to show its beginning. */
-const maxFetchedBytes = 8 << 20;
 
 export const runPage: readonly Operation[] = [
   operation({
@@ -38,6 +45,15 @@ export const runPage: readonly Operation[] = [
       const status = await run.status({ largeValues: false, signal });
       return step === undefined ? unfoldRun(run, status, { signal }) : unfoldStep(run, status, step, { signal });
     },
+  }),
+  operation({
+    name: 'workflows failures',
+    audience: 'local',
+    isReading: true,
+    summary: 'read the newest failed runs, with the beginnings of their errors',
+    input: {},
+    run: async (mesh, _, { signal }) =>
+      rowsOf(mesh, await mesh.workflows.list({ state: 'failed', signal }), { signal }),
   }),
   operation({
     name: 'tasks unfold',
@@ -72,9 +88,12 @@ async function readPage(
   ]);
   const halted = await haltedChildren(all, steps, waitOptions);
   const ofChildren = [...halted].map(([child, why]) => `It waits for its child ${child}. ${why}`);
+  const behind = queuedBehind(status);
   return {
     ...facts,
-    trouble: failure === undefined ? (reason === undefined ? ofChildren : [reason]) : errorLines(failure),
+    state: shownState(status),
+    behind,
+    trouble: failure === undefined ? (reason === undefined || behind ? ofChildren : [reason]) : errorLines(failure),
     waits: waitsFor.map((wait) => waitOf(of, wait)),
     acts: actsOf(status),
     steps: steps.map((step) => stepRow(step, halted)),
@@ -101,7 +120,9 @@ async function haltedChildren(
         }),
     ),
   );
-  return new Map(found.flatMap((child) => (child?.reason === undefined ? [] : [[child.id, child.reason]])));
+  return new Map(
+    found.flatMap((child) => (child?.reason === undefined || queuedBehind(child) ? [] : [[child.id, child.reason]])),
+  );
 }
 
 function stepRow(step: Step, halted: ReadonlyMap<string, string>): StepRow {

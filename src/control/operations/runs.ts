@@ -1,21 +1,18 @@
 /** What the operations on workflow runs share: reading a run, and describing it. */
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
-import { describeThrown, explainThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
-import type { Mesh } from '../../node/mesh.ts';
+import { explainThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
 import { argument, text } from '../field.ts';
 import { plainValue, preview, toJson } from '../json.ts';
 import type { Reader } from '../operation.ts';
 import { act, approvalsOf } from '../overview/actions.ts';
 import { errorLines } from '../overview/excerpts.ts';
+import { queuedBehind, type Run, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
 
-export type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
-export type Run = ReturnType<Mesh['workflows']['get']>;
 export type Step = Awaited<ReturnType<Run['steps']>>[number];
-export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 type Event = Awaited<ReturnType<Run['history']>>[number];
 type Wait = Status['waitsFor'][number];
 
@@ -23,18 +20,6 @@ export const id = argument('<id>', 'the id of the run', text);
 
 /** The longest question that is printed, in characters. */
 const maxQuestion = 40_000;
-
-/** Returns what the workflow threw, if the run has failed. */
-export async function failureOf(run: Run, { state }: Status, waitOptions: WaitOptions): Promise<Thrown | undefined> {
-  if (state !== 'failed') return undefined;
-  try {
-    await run.result(waitOptions);
-    return undefined;
-  } catch (error) {
-    if (!isQuorateError(error, 'WORKFLOW_FAILED')) throw error;
-    return describeThrown(error.cause ?? error);
-  }
-}
 
 /** Returns the step with this number. Throws `NOT_FOUND`. */
 export async function oneStep(run: Run, number: number, options: Parameters<Run['steps']>[0]): Promise<Step> {
@@ -71,20 +56,7 @@ function askedIn(run: string, { question, omittedBytes }: Wait): string {
 }
 
 export function describeRun(status: Status & { readonly error?: Thrown | undefined }, { nameOf }: Reader): string {
-  const {
-    id: run,
-    workflow,
-    state,
-    steps,
-    node,
-    waitsFor,
-    reason,
-    error,
-    parent,
-    continued,
-    rerunOf,
-    rerunAs,
-  } = status;
+  const { id: run, workflow, steps, node, waitsFor, reason, error, parent, continued, rerunOf, rerunAs } = status;
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   const relatives = [
     parent && `child of ${parent}`,
@@ -93,9 +65,9 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
     rerunAs && `run again as ${rerunAs}`,
   ].filter(Boolean);
   const lines = [
-    `${paint.bold(run)} (${workflow}) is ${paintState(state)}${where}, ${plural(steps, 'step')} done`,
+    `${paint.bold(run)} (${workflow}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
     ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
-    ...(reason === undefined ? [] : [`  ${paint.yellow(reason)}`]),
+    ...(reason === undefined ? [] : [`  ${queuedBehind(status) ? reason : paint.yellow(reason)}`]),
     ...(error === undefined ? [] : errorLines(error).map((line) => `  ${line}`)),
   ];
   for (const wait of waitsFor) {

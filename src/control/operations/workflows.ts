@@ -9,22 +9,12 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
+import { failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
 import { runPage } from './run-page.ts';
-import {
-  describeEvent,
-  describeRun,
-  describeStep,
-  describeSteps,
-  failureOf,
-  id,
-  oneStep,
-  type Status,
-  type WaitOptions,
-  withCommands,
-} from './runs.ts';
+import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
 
 const timeoutMs = timeout();
 
@@ -60,6 +50,7 @@ export const workflows: readonly Operation[] = [
     isDefault: true,
     input: {
       workflow: option('--workflow <name>', 'only runs of this workflow', text),
+      agent: option('--agent <id>', 'only the durable calls of this agent: KIND/KEY', text),
       open: option('--open', 'only runs that have not ended', flag),
       state: option(
         '--state <state>',
@@ -75,15 +66,17 @@ export const workflows: readonly Operation[] = [
       const rows = runs.map((run) => [
         run.id,
         run.workflow,
-        paintState(run.state),
+        paintState(shownState(run)),
         String(run.steps),
         run.node === undefined ? '' : nameOf(run.node),
         ago(run.startedAt, run.endedAt ?? Date.now()),
-        run.waitsFor.map(describeWait).join(', '),
+        queuedBehind(run) ?? run.waitsFor.map(describeWait).join(', '),
       ]);
       // Runs that wait for the same workflow have similar reasons.
       const halted = new Map(
-        runs.flatMap(({ state, workflow, reason }) => (reason ? [[`${state} ${workflow}`, reason]] : [])),
+        runs
+          .filter((run) => !queuedBehind(run))
+          .flatMap(({ state, workflow, reason }) => (reason ? [[`${state} ${workflow}`, reason]] : [])),
       );
       const reasons = [...halted.values()].map((reason) => `${paint.yellow(reason)}\n`);
       return table(['RUN', 'WORKFLOW', 'STATE', 'STEPS', 'NODE', 'FOR', 'WAITS FOR'], rows) + reasons.join('');

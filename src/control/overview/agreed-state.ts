@@ -39,21 +39,22 @@ export async function readAgreement({ coordination }: Mesh, signal: AbortSignal)
   }
 }
 
-type Held = Pick<Overview, 'holds' | 'queues' | 'runs' | 'schedules'>;
-export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [] };
+type Held = Pick<Overview, 'holds' | 'queues' | 'runs' | 'schedules' | 'kinds'>;
+export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [], kinds: [] };
 
-/** Reads the locks, claims, queues, runs and schedules. Rejects if the validators do not answer. */
+/** Reads the locks, claims, queues, runs, schedules and kinds. Rejects if the validators do not answer. */
 export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
   const { coordination } = mesh;
   const waitOptions = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.
   const cheaply = { ...waitOptions, consistency: 'local' } as const;
-  const [claims, grants, found, runs, schedules] = await Promise.all([
+  const [claims, grants, found, runs, schedules, kinds] = await Promise.all([
     coordination.claims(cheaply),
     coordination.held({ limit: maxHolds, ...cheaply }),
     coordination.queues(cheaply),
     readRuns(mesh, waitOptions),
     readSchedules(mesh, waitOptions),
+    mesh.agents.kinds(waitOptions),
   ]);
   const queues: QueueRow[] = [];
   // Queues that are well must not hide one that needs a person.
@@ -79,6 +80,7 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
     queues,
     runs,
     schedules,
+    kinds,
   };
 }
 

@@ -5,7 +5,7 @@ import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { few } from '../text.ts';
 import { act } from './actions.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
-import { maxEach, maxNamed, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
+import { maxEach, maxNamed, ofFailedRuns, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 
 type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'schedules' | 'holds'> & {
   readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
@@ -32,16 +32,21 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
     ...ofUnready(parts),
     ...ofMembers(parts),
     ...ofAgents(parts),
+    ...ofFailedRuns(parts, now),
     ...ofWaiting(parts, now),
   ];
   return all.sort((a, b) => order.indexOf(a.sort) - order.indexOf(b.sort));
 }
 
 /** Returns the concerns about runs, queues, schedules and agents that have failed or are stuck. */
-export function concernsOfWork(work: Work): Concern[] {
-  return [...ofRuns(work), ...ofQueues(work), ...ofSchedules(work), ...ofAgents(work)].filter(
-    ({ sort }) => sort !== 'decide',
-  );
+export function concernsOfWork(work: Work, now: number): Concern[] {
+  return [
+    ...ofRuns(work),
+    ...ofFailedRuns(work, now),
+    ...ofQueues(work),
+    ...ofSchedules(work),
+    ...ofAgents(work),
+  ].filter(({ sort }) => sort !== 'decide');
 }
 
 /** Returns the finding that the work could not be read. */

@@ -1,5 +1,6 @@
-/** The replies of the operations that the dashboard's details of a run or a task use. Each has a bounded size. */
-import type { Action } from './overview.ts';
+/** The replies of the operations that the dashboard's details of a run, a task or an agent use. */
+import type { Value } from '../../base/value.ts';
+import type { Action, RunRow } from './overview.ts';
 
 /** The beginning of a value or an error, as text. */
 export interface Excerpt {
@@ -19,6 +20,8 @@ export interface RunPage {
   readonly parent: string | undefined;
   readonly rerunOf: string | undefined;
   readonly rerunAs: string | undefined;
+  /** The run of the same agent behind which it is queued. */
+  readonly behind: string | undefined;
   /** How often the run has continued as new. */
   readonly continued: number;
   /** Why the run is stuck or waits for a node, or why it has failed. */
@@ -59,4 +62,46 @@ export interface StepRow {
 export interface Unfolded {
   readonly excerpts: readonly Excerpt[];
   readonly acts: readonly Action[];
+}
+
+export interface KeyedRow {
+  readonly id: string;
+  readonly key: string;
+  readonly state: 'awake' | 'asleep';
+  readonly node: string | undefined;
+  readonly bytes: number;
+  readonly savedAt: number | undefined;
+}
+
+/** Without `state`, it has a bounded size. */
+export interface AgentPage extends Omit<KeyedRow, 'key' | 'state'> {
+  readonly kind: string;
+  readonly state?: Value;
+  readonly stateVersion: number | undefined;
+  /** The length of each list. */
+  readonly lists: Readonly<Record<string, number>>;
+  readonly lastError: { readonly at: number; readonly where: string; readonly message: string } | undefined;
+  readonly alarms: readonly AlarmRow[];
+  readonly runs: readonly RunRow[];
+  readonly streams: readonly StreamRow[];
+  /** For each part that may have more: the command that lists it. */
+  readonly more: { readonly [Part in 'alarms' | 'runs' | 'streams']?: string };
+}
+
+export interface AlarmRow {
+  readonly name: string;
+  readonly method: string | undefined;
+  /** Its timing, in words. */
+  readonly when: string;
+  readonly next: number | undefined;
+  readonly error: string | undefined;
+}
+
+export interface StreamRow {
+  readonly name: string;
+  readonly state: string;
+  readonly items: number;
+  readonly bytes: number;
+  readonly changedAt: number;
+  readonly error: string | undefined;
 }

@@ -7,6 +7,8 @@ import { plural } from '../text.ts';
 import type { Excerpt } from './details.ts';
 
 const maxCharacters = 40_000;
+/** A larger value is not fetched to show its beginning. */
+export const maxFetchedBytes = 8 << 20;
 
 /** Returns the excerpt of a value, or none if there is no value. `command` prints all of it. */
 export function excerptOf(label: string, value: Value, command: string): Excerpt[] {

@@ -16,6 +16,8 @@ export interface Overview {
   readonly holds: readonly Hold[];
   readonly members: readonly MemberRow[];
   readonly agents: readonly AgentRow[];
+  /** The kinds whose agents may sleep. Those that are awake are also in `agents`. */
+  readonly kinds: readonly KindRow[];
   readonly calls: Calls;
   readonly agreement: Agreement;
   /** Empty until the usage is known. A hybrid node has that of its zone too. */
@@ -112,6 +114,12 @@ export interface AgentRow {
   readonly error: string | undefined;
 }
 
+export interface KindRow {
+  readonly kind: string;
+  readonly agents: number;
+  readonly awake: number;
+}
+
 export interface Calls {
   /** The number of calls from the queried node that are awaiting a reply. */
   readonly pending: number;
@@ -198,6 +206,7 @@ export interface TaskRow {
 export interface RunRow {
   readonly id: string;
   readonly workflow: string;
+  /** That of its status, or `queued` behind another run of its agent. */
   readonly state: string;
   readonly node: string | undefined;
   readonly steps: number;
@@ -205,6 +214,10 @@ export interface RunRow {
   readonly endedAt: number | undefined;
   /** Why it is stuck or waiting, and what to do. */
   readonly reason?: string | undefined;
+  /** The beginning of its error. Only the newest failed runs have it. */
+  readonly error?: string | undefined;
+  readonly parent?: string | undefined;
+  readonly rerunAs?: string | undefined;
   readonly waitsFor: readonly {
     readonly id: string;
     readonly kind: string;

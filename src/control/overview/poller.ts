@@ -187,6 +187,7 @@ class OverviewPoller {
     this.#set('queues', this.#held.queues);
     this.#set('runs', this.#held.runs);
     this.#set('schedules', this.#held.schedules);
+    this.#set('kinds', this.#held.kinds);
     this.#set('holds', [...this.#held.holds]);
     this.#judge();
   }

@@ -1,23 +1,69 @@
 /** The part of the overview about workflow runs. */
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { describeThrown, explainThrown, type Thrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue, preview } from '../json.ts';
 import type { RunRow } from './overview.ts';
 
 type Options = NonNullable<Parameters<Mesh['workflows']['list']>[0]>;
-type Run = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
+export type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
+export type Run = ReturnType<Mesh['workflows']['get']>;
+export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 
 const maxRuns = 100;
+/** The most errors, and the most runs ahead of queued ones, that are read for one list. */
+const maxLookups = 20;
 /** As long as the question of a task may be. */
 const maxQuestion = 1_000;
 
 /** Reads the newest runs. Those must not hide an older one that is open, nor open ones one that cannot go on. */
-export async function readRuns({ workflows }: Mesh, waitOptions: Options): Promise<RunRow[]> {
-  const list = (options: Options): Promise<readonly Run[]> =>
-    workflows.list({ limit: maxRuns, ...waitOptions, ...options });
+export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow[]> {
+  const list = (options: Options): Promise<readonly Status[]> =>
+    mesh.workflows.list({ limit: maxRuns, ...waitOptions, ...options });
   const newest = await list({});
   const open = newest.length < maxRuns ? [] : await list({ open: true });
   const halted = open.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
-  return [...new Map([...newest, ...open, ...halted.flat()].map((run) => [run.id, run])).values()].map(runRow);
+  return rowsOf(mesh, [...newest, ...open, ...halted.flat()], waitOptions);
+}
+
+/** Returns the id of the run whose end this durable call waits for. */
+export const queuedBehind = ({ reason = '' }: Status): string | undefined =>
+  /^It is queued behind run '(.*)'/s.exec(reason)?.[1];
+
+/** Tells a call that waits for its turn, which is normal, from a run that no node takes. */
+export const shownState = (run: Status): string => (queuedBehind(run) === undefined ? run.state : 'queued');
+
+/** Adds the errors of failed runs, and the runs that hold up queued ones. Either may be deleted meanwhile. */
+export async function rowsOf(
+  { workflows }: Mesh,
+  runs: readonly Status[],
+  waitOptions: WaitOptions,
+): Promise<RunRow[]> {
+  const rows = new Map(runs.map((run) => [run.id, runRow(run)]));
+  const ahead = new Set(runs.flatMap((run) => queuedBehind(run) ?? []).filter((id) => !rows.has(id)));
+  const adding = [...ahead].slice(0, maxLookups).map(async (id) => {
+    rows.set(id, runRow(await workflows.get(id).status({ largeValues: false, ...waitOptions })));
+  });
+  const failed = runs.filter(({ state }) => state === 'failed');
+  const explaining = failed.slice(0, maxLookups).map(async (run) => {
+    const error = await failureOf(workflows.get(run.id), run, waitOptions);
+    rows.set(run.id, { ...runRow(run), error: error && preview(explainThrown(error), 300) });
+  });
+  await Promise.all([...adding, ...explaining].map((reading) => reading.catch(ignoring('NOT_FOUND'))));
+  return [...rows.values()];
+}
+
+/** Returns what the workflow threw, if the run has failed. */
+export async function failureOf(run: Run, { state }: Status, waitOptions: WaitOptions): Promise<Thrown | undefined> {
+  if (state !== 'failed') return undefined;
+  try {
+    await run.result(waitOptions);
+    return undefined;
+  } catch (error) {
+    if (!isQuorateError(error, 'WORKFLOW_FAILED')) throw error;
+    return describeThrown(error.cause ?? error);
+  }
 }
 
 /** Formats a question, which usually has a few fields: `tag: v2, notes: Faster search`. */
@@ -29,11 +75,14 @@ function inWords(value: unknown): string {
     .join(', ');
 }
 
-function runRow({ id, workflow, state, node, steps, startedAt, endedAt, reason, waitsFor }: Run): RunRow {
+function runRow(run: Status): RunRow {
+  const { id, workflow, node, steps, startedAt, endedAt, reason, waitsFor, parent, rerunAs } = run;
+  // Without a reason, it was taken while the list was read.
+  const state = run.state === 'waiting' && reason === undefined ? 'running' : shownState(run);
   const waits = waitsFor.map(({ question, omittedBytes, ...wait }) => {
     const words = question === undefined ? undefined : inWords(question);
     const isCut = omittedBytes !== undefined || (words?.length ?? 0) > maxQuestion;
     return { ...wait, question: words && preview(words, isCut ? 200 : maxQuestion), isCut };
   });
-  return { id, workflow, state, node, steps, startedAt, endedAt, reason, waitsFor: waits };
+  return { id, workflow, state, node, steps, startedAt, endedAt, reason, parent, rerunAs, waitsFor: waits };
 }

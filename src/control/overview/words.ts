@@ -1,6 +1,6 @@
 /** Phrases and colours that the command line and the dashboard share. Pure. */
 import { duration } from '../../base/reporting/duration.ts';
-import type { GroupLimits, ScheduleRow } from './overview.ts';
+import type { AgentRow, GroupLimits, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
 
 /** Formats the limits of a group: `2 at once, 1 in 60 s`. Returns '' if there are none. */
 export function limitsInWords({ concurrency, requestsPerSecond: rate, burst }: GroupLimits = {}): string {
@@ -33,16 +33,39 @@ export function toneOfSchedule({ state, last }: ScheduleRow): Tone {
   return last?.state === 'missed' || last?.state === 'skipped' ? 'doubtful' : 'good';
 }
 
+export const kindInWords = ({ agents, awake }: KindRow): string =>
+  `${awake.toLocaleString('en-US')} awake, ${(agents - awake).toLocaleString('en-US')} asleep`;
+
+/** Counts all agents, and returns those that no row of `kinds` stands for. */
+export function censusOf({ agents, kinds = [] }: Overview): { readonly total: number; readonly others: AgentRow[] } {
+  const counted = new Set<string | undefined>(kinds.map(({ kind }) => kind));
+  const others = agents.filter(({ kind }) => !counted.has(kind));
+  return { total: kinds.reduce((sum, kind) => sum + kind.agents, others.length), others };
+}
+
+/** Whether a run has failed, and neither a parent nor a rerun has taken that up. */
+export const isLeftFailed = ({ state, parent, rerunAs }: RunRow): boolean =>
+  state === 'failed' && (parent ?? rerunAs) === undefined;
+
+/** Orders runs for a list that shows only a few: the failed ones, those under way, and then the rest. */
+export function notableFirst(runs: readonly RunRow[]): RunRow[] {
+  const rankOf = (run: RunRow): number =>
+    isLeftFailed(run) ? 0 : run.endedAt === undefined && run.state !== 'queued' ? 1 : 2;
+  return runs.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
 /** How a state is coloured. */
 export type Tone = 'good' | 'doubtful' | 'bad' | 'quiet';
 
 const tones: Readonly<Record<string, Tone>> = {
   ...Object.fromEntries(
-    ['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good', 'held'].map((word) => [word, 'good']),
+    ['alive', 'healthy', 'closed', 'ok', 'running', 'done', 'good', 'held', 'awake'].map((word) => [word, 'good']),
   ),
   ...Object.fromEntries(
     ['unreachable', 'unhealthy', 'open', 'critical', 'failed', 'stuck', 'bad', 'broken'].map((word) => [word, 'bad']),
   ),
-  ...Object.fromEntries(['left', 'removed', 'cancelled', 'ended', 'plain', 'ready'].map((word) => [word, 'quiet'])),
+  ...Object.fromEntries(
+    ['left', 'removed', 'cancelled', 'ended', 'plain', 'ready', 'asleep', 'queued'].map((word) => [word, 'quiet']),
+  ),
 };
 export const toneOf = (state: string): Tone => tones[state] ?? 'doubtful';

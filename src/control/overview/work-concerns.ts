@@ -2,10 +2,13 @@
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
+import { isLeftFailed } from './words.ts';
 
 export const maxNamed = 4;
 /** The maximum number of concerns of each kind. */
 export const maxEach = 20;
+/** How long a failed run is a concern. */
+const failedForMs = 3_600_000;
 
 const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 
@@ -30,6 +33,29 @@ export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
       advice: isOne ? undefined : "'quorate workflows list --state waiting' lists them.",
       since: startedAt,
       acts: isOne ? [cancellingOf(id)] : [],
+      about: aboutRun(id),
+    };
+  }
+}
+
+export function* ofFailedRuns(
+  { runs, schedules }: Pick<Overview, 'runs' | 'schedules'>,
+  now: number,
+): Generator<Concern> {
+  // `ofSchedules` reports these.
+  const ticks = new Set(schedules.map(({ state, last }) => state === 'active' && last?.id));
+  const failed = runs.filter(
+    (run) => isLeftFailed(run) && now - (run.endedAt ?? now) < failedForMs && !ticks.has(run.id),
+  );
+  for (const [workflow, all] of [...Map.groupBy(failed, (run) => run.workflow)].slice(0, maxEach)) {
+    const { id, error, endedAt } = all[0] as RunRow;
+    const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
+    yield {
+      sort: 'doubtful',
+      what: `${plural(all.length, 'recent run')} of ${workflow} failed`,
+      why: error === undefined ? id : `${id}: ${error}`,
+      advice: `Fix the cause, then rerun or delete what failed. To list it: ${command}`,
+      since: endedAt,
       about: aboutRun(id),
     };
   }

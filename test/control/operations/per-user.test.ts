@@ -1,9 +1,11 @@
 /** The commands for streams and for agents that sleep, and the names that new commands must leave usable. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { type RuntimeFolder, runtimeFolder } from '../../cli/runtime-folder.ts';
+import { apiOf } from '../../integrations/http/api.ts';
+import { defineAccounts } from './accounts.ts';
 
 let mesh: Mesh;
 let server: ControlServer;
@@ -78,4 +80,64 @@ it("'tasks pause QUEUE' pauses, and 'agents delete' alone shows that agent", asy
   mesh.agents.define('plain', () => () => 'hi');
   await mesh.agents.start('plain', { id: 'delete' });
   expect(await quorate('agents delete')).toMatch(/^0 AGENT.*\ndelete /);
+});
+
+describe('durable agents', () => {
+  let accounts: ReturnType<typeof defineAccounts>;
+  const id = 'account/ada#1%';
+  beforeAll(async () => {
+    accounts = defineAccounts(mesh);
+    for (const key of ['ada#1%', 'ada#1%/work', 'bob']) await accounts.get(key).note(`of ${key}\u001b[2J`);
+    await expect(accounts.get('ada#1%').peek('no luck')).rejects.toThrow();
+    await mesh.agents.stop(id);
+  });
+
+  it('shows what one has, and leaves it asleep', async () => {
+    const told = await quorate(`inspect ${id}`);
+    expect(told).toMatch(
+      /^0 \S+ is asleep.*"note": "of ada.*orders +2.*remind +peek.*done.*news +topic.*in peek.*no luck/s,
+    );
+    expect(told).not.toContain('work');
+    expect(told).not.toContain('\u001b');
+    expect(await quorate(`inspect ${id} --no-state --json`)).not.toContain('of ada');
+    expect(await quorate('kinds')).toMatch(/\naccount +3 +2 +1\n/);
+    expect(await quorate('top')).toMatch(/account +2 awake, 1 asleep/);
+    expect(await quorate('inspect account/nobody')).toMatch(/^4 .*Nothing is kept/);
+  });
+
+  it('serves keys and states over HTTP only for administration', async () => {
+    const [client, admin] = [await apiOf(mesh), await apiOf(mesh, { admin: true })];
+    for (const route of ['kinds', 'find', 'inspect']) expect((await client.ask(`agents/${route}`)).status).toBe(403);
+    expect(await client.ok('workflows/list', { agent: id })).toMatchObject([{ workflow: 'account.note' }]);
+    expect(await admin.ok('agents/inspect', { id })).toMatchObject({ state: { note: 'of ada#1%\u001b[2J' } });
+    for (const asked of [{ prefix: 'ada#1%/' }, { prefix: `${id}/` }, { kind: 'account', after: 'ada#1%', limit: 1 }]) {
+      expect(await admin.ok('agents/find', asked)).toMatchObject([{ id: `${id}/work` }]);
+    }
+    expect(await admin.ok('agents/find', { prefix: 'x'.repeat(1_000) })).toEqual([]);
+    expect((await admin.ask('agents/find', { after: 'a' })).status).toBe(400);
+  });
+
+  it('takes queued calls for no trouble, and shows the one that holds them up', async () => {
+    const bob = accounts.get('bob');
+    const first = await bob.pay.start(undefined, { idempotencyKey: 'first' });
+    for await (const { waitsFor } of first.watch()) if (waitsFor.length > 0) break;
+    await Promise.all(Array.from({ length: 101 }, () => bob.pay.start()));
+    expect(await quorate('doctor')).not.toContain('account');
+    const top = await quorate('top');
+    expect(top).toContain(`${first.id} asks: pay?`);
+    expect(top).not.toContain('waiting');
+    expect(await quorate('inspect account/bob')).toMatch(
+      /queued.*:first +running.*approval pay.*--agent account\/bob/s,
+    );
+    expect(await quorate('workflows list --agent account/bob --limit 1')).toMatch(/\n.* queued .*pay:first\n$/);
+  });
+
+  it('reports a failed call with its error, until it is deleted', async () => {
+    const run = await accounts.get('cy').charge.start('card declined');
+    await expect(run.result()).rejects.toThrow();
+    for (const line of ['doctor', 'top', 'inspect account/cy'])
+      expect(await quorate(line)).toMatch(/failed.*card\s+declined/s);
+    await run.delete();
+    expect(await quorate('doctor')).not.toContain('declined');
+  });
 });

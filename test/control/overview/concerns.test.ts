@@ -163,3 +163,19 @@ it('quotes in a command what others have chosen', () => {
   expect(input).toEqual({ queue: '$(reboot)', key: "it's\n" });
   expect(act('End', 'agents stop', { id: '-x' }).command).toBe('quorate agents stop -- -x');
 });
+
+it('reports a failed run for an hour, unless it has a parent or a rerun', () => {
+  const run = {
+    id: 'r',
+    workflow: 'pay',
+    state: 'failed',
+    node: undefined,
+    steps: 0,
+    startedAt: 0,
+    endedAt: now,
+    waitsFor: [],
+  };
+  const parts = { ...nothing, runs: [run, { ...run, parent: 'p' }, { ...run, rerunAs: 'again' }] };
+  expect(concernsOf([], parts, now)).toMatchObject([{ what: '1 recent run of pay failed' }]);
+  expect(concernsOf([], parts, now + 3_600_000)).toEqual([]);
+});

@@ -1,0 +1,135 @@
+/**
+ * Counts, finds and reads agents that may be asleep, and wakes none. All of it is for administration: keys name the
+ * users, and a state may hold what no method of its agent gives out.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, flag, option, text, timeout } from '../field.ts';
+import { toJson } from '../json.ts';
+import { given, type Operation, operation, type Reader } from '../operation.ts';
+import { act } from '../overview/actions.ts';
+import { readBelongings } from '../overview/belongings.ts';
+import type { AgentPage, Excerpt, KeyedRow } from '../overview/details.ts';
+import { excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
+import type { WaitOptions } from '../overview/runs.ts';
+import { ago, paint, paintState, table, until } from '../text.ts';
+import { collect, limit } from './listing.ts';
+
+type Agents = Mesh['agents'];
+
+const id = argument('<id>', 'the id of the agent: KIND/KEY', text);
+const timeoutMs = timeout();
+const maxIdBytes = 256;
+
+export const keyedAgents: readonly Operation[] = [
+  operation({
+    name: 'kinds',
+    route: 'agents kinds',
+    isReading: true,
+    summary: 'count the agents that may sleep, by kind',
+    input: { timeoutMs },
+    run: ({ agents }, options, { signal }) => agents.kinds({ ...options, signal }),
+    text(kinds) {
+      if (kinds.length === 0) return `${paint.dim('No node defines a kind with idleMs.')}\n`;
+      const rows = kinds.map(({ kind, agents, awake }) => [kind, agents, awake, agents - awake].map(String));
+      return table(['KIND', 'AGENTS', 'AWAKE', 'ASLEEP'], rows);
+    },
+  }),
+  operation({
+    name: 'agents find',
+    isReading: true,
+    summary: 'list agents by the beginning of their keys, also those that sleep',
+    input: {
+      kind: option('--kind <kind>', 'only this kind (default: all kinds with idleMs)', text),
+      prefix: option('--prefix <text>', 'how the key begins; without --kind also KIND/KEY', text),
+      after: option('--after <key>', 'with --kind: continue behind this key', text),
+      limit,
+    },
+    check({ kind, after }) {
+      if (after !== undefined && kind === undefined)
+        throw new QuorateError('INVALID_ARGUMENT', '--after needs --kind.');
+    },
+    run({ agents }, { kind, prefix = '', limit: most, ...range }, { signal }) {
+      const found =
+        kind === undefined ? inAllKinds(agents, prefix, signal) : agents.all(kind, { prefix, ...range, signal });
+      return collect<KeyedRow>(found, { limit: most, values: [], narrowing: '--prefix' });
+    },
+  }),
+  operation({
+    name: 'inspect',
+    route: 'agents inspect',
+    isReading: true,
+    summary: 'show what an agent has, without waking it',
+    input: { id, state: option('--no-state', 'leave out its state', flag), timeoutMs },
+    async run(mesh, { id: wanted, state: withState = true, ...options }, { signal }): Promise<AgentPage> {
+      const waitOptions = { ...options, signal };
+      const { state, ...details } = await detailsOf(mesh.agents, wanted, withState, waitOptions);
+      return { ...details, ...(await readBelongings(mesh, wanted, waitOptions)), ...(withState && { state }) };
+    },
+    text: describeAgent,
+  }),
+  operation({
+    name: 'agents unfold',
+    audience: 'local',
+    isReading: true,
+    summary: 'read the beginning of the state of an agent',
+    input: { id },
+    async run({ agents }, named, { signal }): Promise<Excerpt[]> {
+      const { command } = act('Inspect', 'inspect', named, { flags: { json: true } });
+      const small = await detailsOf(agents, named.id, false, { signal });
+      if (small.bytes > maxFetchedBytes) return [unread('State', small.bytes, command)];
+      const { state } = small.state === undefined ? await detailsOf(agents, named.id, true, { signal }) : small;
+      return excerptOf('State', state, command);
+    },
+  }),
+];
+
+async function* inAllKinds(agents: Agents, sought: string, signal: AbortSignal): AsyncGenerator<KeyedRow, void> {
+  for (const { kind } of await agents.kinds({ signal })) {
+    const prefix = sought.startsWith(`${kind}/`) ? sought.slice(kind.length + 1) : sought;
+    if (Buffer.byteLength(`${kind}/${prefix}`) <= maxIdBytes) yield* agents.all(kind, { prefix, signal });
+  }
+}
+
+async function detailsOf(agents: Agents, of: string, largeValues: boolean, waitOptions: WaitOptions) {
+  const details = await agents.inspect(of, { largeValues, ...given(waitOptions) });
+  if (details !== undefined) return details;
+  const why = `Nothing is kept of agent '${of}': it has saved nothing, or was deleted. 'quorate agents --all KIND' lists the others.`;
+  throw new QuorateError('NOT_FOUND', why, { id: of });
+}
+
+function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
+  const { node, bytes, savedAt, stateVersion, lastError, more } = agent;
+  const since = (at: number): string => `${ago(at, Date.now())} ago`;
+  const where = node === undefined ? 'asleep' : `awake on ${nameOf(node)}`;
+  const version = stateVersion === undefined ? '' : ` of version ${stateVersion}`;
+  const saved = savedAt === undefined ? 'has saved nothing' : `saved ${byteSize(bytes)}${version} ${since(savedAt)}`;
+  const part = (headings: string[], rows: string[][], command?: string): string =>
+    (rows.length === 0 ? '' : table(headings, rows)) + (command ? `${paint.dim(`For more: ${command}`)}\n` : '');
+  const lists = Object.entries(agent.lists).map(([name, length]) => [name, `${length}`]);
+  const alarms = agent.alarms.map(({ name, method = '', when, next, error = '' }) => {
+    return [name, method, when, next === undefined ? '' : until(next), error];
+  });
+  const runs = agent.runs.map(({ id: run, state, startedAt, error, reason, waitsFor }) => {
+    const waits = waitsFor.map(({ kind, name }) => `waits for the ${kind} ${name}`).join(', ');
+    return [run, paintState(state), since(startedAt), error ?? reason ?? waits];
+  });
+  const streams = agent.streams.map(({ name, state, items, bytes: size, error = '' }) => {
+    return [name, state, `${items}`, byteSize(size), error];
+  });
+  const { command } = act('Inspect', 'inspect', { id: agent.id }, { flags: { json: true } });
+  const [state] = excerptOf('State', agent.state === undefined ? undefined : toJson(agent.state, 2), command);
+  return [
+    `${paint.bold(agent.id)} is ${where}, and ${saved}\n`,
+    state && `${paint.dim('STATE')}\n${state.lines.join('\n')}\n${part([], [], state.whole?.command)}`,
+    part(['LIST', 'ITEMS'], lists),
+    part(['ALARM', 'METHOD', 'WHEN', 'NEXT IN', 'ERROR'], alarms, more.alarms),
+    part(['RUN', 'STATE', 'BEGAN', 'DETAILS'], runs, more.runs),
+    part(['STREAM', 'STATE', 'ITEMS', 'SIZE', 'ERROR'], streams, more.streams),
+    lastError &&
+      `${paint.red('Last error')}${lastError.where && ` in ${lastError.where}`}, ${since(lastError.at)}: ${lastError.message}\n`,
+  ]
+    .filter(Boolean)
+    .join('\n');
+}
