@@ -4,32 +4,14 @@
  *
  *   npm run bench -- peers [--json] [--rounds 3 --tasks 10000 --seconds 5 --runs 500]
  */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
-import { join } from 'node:path';
 import { benchArguments, quantile, report } from './harness.ts';
 import { moveToLoopback } from './peers/loopback.ts';
-import { Place } from './peers/place.ts';
+import { measure } from './peers/measure.ts';
 import { type SystemName, systems } from './peers/systems.ts';
-import { type Figures, type Job, type Part, parts } from './peers/work.ts';
+import type { Figures } from './peers/work.ts';
 
 const { json, rounds, ...sizes } = benchArguments({ rounds: 3, tasks: 10_000, seconds: 5, runs: 500 });
 const figureNames = ['tasksPerSec64', 'tasksPerSec1', 'addPerSec', 'stepMs', 'workflowsPerSec'] as const;
-const partLimitMs = 300_000;
-
-async function measure(system: SystemName, part: Part): Promise<Figures> {
-  await using place = new Place();
-  const job: Job = { system, part, sizes, address: await systems[system].serve(place) };
-  const client = place.own(
-    fork(join(import.meta.dirname, 'peers/client.ts'), [JSON.stringify(job)], {
-      cwd: place.folder,
-      timeout: partLimitMs,
-    }),
-  );
-  const [figures] = await Promise.race([once(client, 'message'), once(client, 'close').then(() => [])]);
-  if (figures === undefined) throw new Error(`The client of ${system} ended without figures for ${part}.`);
-  return figures as Figures;
-}
 
 moveToLoopback();
 const samples = new Map<SystemName, Figures[]>();
@@ -41,8 +23,8 @@ for (const name of Object.keys(systems) as SystemName[]) {
 
 // Systems take turns, so that a change of the machine's speed does not hit one alone.
 for (let round = 1; round <= rounds; round++) {
-  for (const part of Object.keys(parts) as Part[]) {
-    for (const [name, measured] of samples) measured.push(await measure(name, part));
+  for (const part of ['tasks64', 'tasks1', 'workflows'] as const) {
+    for (const [name, measured] of samples) measured.push(await measure(name, part, sizes));
     console.error(`round ${round} of ${rounds}: ${part} is done`);
   }
 }

@@ -15,7 +15,7 @@ export function quorateWith(validators: number): System {
 }
 
 async function connect(address: string): Promise<Client> {
-  const { createMesh } = await import('../../src/index.ts');
+  const { createMesh, durable } = await import('../../src/index.ts');
   const mesh = await createMesh({ mode: 'cluster', ...JSON.parse(address) });
   const workflow = mesh.workflows.define('steps', async (flow, steps: number) => {
     let sum = 0;
@@ -30,6 +30,19 @@ async function connect(address: string): Promise<Client> {
         work: async (handler) => void tasks.work(({ input }) => handler(input), { concurrency }),
         done: async () => (await mesh.coordination.queues()).find(({ queue }) => queue === name)?.tasks.done ?? 0,
       };
+    },
+    counters() {
+      const counters = mesh.agents.define(
+        'counter',
+        ({ state }) => ({
+          add: durable(async (flow) => {
+            state.count += await flow.step('one', () => 1);
+            return state.count;
+          }),
+        }),
+        { idleMs: 60_000, initialState: { count: 0 } },
+      );
+      return (key) => counters.get(key).add();
     },
     run: async (steps) => (await workflow.start(steps)).result(),
   };

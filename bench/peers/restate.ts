@@ -16,6 +16,8 @@ import type { Client, Input, System } from './system.ts';
 
 interface Context {
   readonly key: string;
+  get<Value>(name: string): Promise<Value | null>;
+  set(name: string, value: unknown): void;
   run<Result>(name: string, code: () => Result): Promise<Result>;
 }
 
@@ -87,7 +89,16 @@ async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promis
     for (let n = 0; n < steps; n++) sum += await context.run(`step ${n}`, () => 1);
     return sum;
   };
-  const services = [object({ name: 'lane', handlers }), workflow({ name: 'steps', handlers: { run } })];
+  const add = async (context: Context): Promise<number> => {
+    const count = ((await context.get<number>('count')) ?? 0) + (await context.run('one', () => 1));
+    context.set('count', count);
+    return count;
+  };
+  const services = [
+    object({ name: 'counter', handlers: { add } }),
+    object({ name: 'lane', handlers }),
+    workflow({ name: 'steps', handlers: { run } }),
+  ];
   const server = createServer(createEndpointHandler({ services })).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const body = JSON.stringify({ uri: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
@@ -126,6 +137,7 @@ async function connect(urls: string): Promise<Client> {
         },
       };
     },
+    counters: () => async (key) => Number(await post(`/counter/${key}/add`)),
     run: async (steps) => Number(await post(`/steps/run-${runs++}/run`, steps)),
   };
 }

@@ -1,4 +1,4 @@
-/** The work of `bench/peers.ts`. It is the same for all systems. */
+/** The work of `bench/peers.ts` and `bench/chat.ts`. It is the same for all systems. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { quantile } from '../harness.ts';
 import { inParallel, until } from './loops.ts';
@@ -18,6 +18,8 @@ export interface Figures {
   readonly addPerSec?: number;
   readonly stepMs?: number;
   readonly workflowsPerSec?: number;
+  readonly callsPerSec?: number;
+  readonly callMs?: number;
 }
 
 export const parts = {
@@ -40,6 +42,15 @@ export const parts = {
     const longMs = await medianMs(() => run(200));
     const manyMs = await medianMs(() => inParallel(runs, 64, () => run(3)));
     return { stepMs: longMs / 200, workflowsPerSec: (runs * 1_000) / manyMs };
+  },
+  async objects(client: Client, { seconds }: Sizes): Promise<Figures> {
+    const add = client.counters?.();
+    if (add === undefined) return {};
+    await callsPerSec(add, 'warm', 64, seconds);
+    return {
+      callsPerSec: await callsPerSec(add, 'many', 64, seconds),
+      callMs: 1_000 / (await callsPerSec(add, 'one', 1, seconds / 4)),
+    };
   },
 };
 export type Part = keyof typeof parts;
@@ -79,6 +90,24 @@ async function drain(
   const done = isAll ? count : await queue.done(false);
   if (done > handled.size) throw new Error(`${done} tasks are done, but only ${handled.size} were handled.`);
   return { addPerSec, perSec: (done * 1_000) / (performance.now() - began) };
+}
+
+/** Each key has one caller, who waits for each answer and checks it. */
+async function callsPerSec(
+  add: (key: string) => Promise<number>,
+  name: string,
+  keys: number,
+  seconds: number,
+): Promise<number> {
+  const began = performance.now();
+  let calls = 0;
+  await inParallel(keys, keys, async (key) => {
+    for (let sent = 1; performance.now() - began < seconds * 1_000; sent++, calls++) {
+      const sum = await add(`${name}-${key}`);
+      if (sum !== sent) throw new Error(`After ${sent} calls, a counter is at ${sum}.`);
+    }
+  });
+  return (calls * 1_000) / (performance.now() - began);
 }
 
 async function medianMs(work: () => Promise<void>): Promise<number> {
