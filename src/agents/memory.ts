@@ -28,6 +28,7 @@ export interface Draft {
   readonly memory: Memory;
   /** Identifies the attempt of the step in which the calling code runs, if any. */
   readonly step: () => object | undefined;
+  readonly isRunning: () => boolean;
   readonly lists: ListChanges;
   /** Copied when it is first used. */
   state?: object;

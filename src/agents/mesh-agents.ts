@@ -46,6 +46,7 @@ import {
   stopArguments,
 } from './arguments.ts';
 import type { AgentFeatures, OwnedResources, PlainContext } from './context.ts';
+import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { keyedRef, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
@@ -179,6 +180,9 @@ export class MeshAgents implements Agents {
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
     const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
     const hosted: HostedKind = sleeping ?? { config, factory: make };
+    if (config.concurrency === 1 || config.initialState !== undefined) {
+      this.#parts.messaging.watchCall ??= new CallCycles({ ...this.#parts, workflows: this.#runs }).watch;
+    }
     const former = this.#kinds.get(kind);
     this.#supervisor.define(hosted);
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));

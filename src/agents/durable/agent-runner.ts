@@ -110,7 +110,12 @@ export class AgentRunner {
     const { clock } = worker.tools;
     const method = assignment.workflow.slice(config.name.length + 1);
     const code = durableCodeOf(findMethod(handler, method));
-    const draft: Draft = { memory, lists: new Map(), step: () => execution.currentStep };
+    const draft: Draft = {
+      memory,
+      lists: new Map(),
+      step: () => execution.currentStep,
+      isRunning: () => !execution.isOver,
+    };
     let commit: Commit | undefined;
     const execution: Execution = worker.executionOf(assignment, owned, {
       slots: this.#slots,

@@ -142,7 +142,11 @@ export class Sleep {
         ...context,
         startChild: refuseChild,
         save: (state) => activity.during(context.save(state), 'save'),
-        keepAwake: (work) => context.keepAwake(activity.during(Promise.resolve(work), 'work')),
+        keepAwake: (work) => {
+          const working = activity.during(Promise.resolve(work), 'work');
+          working.catch((error: unknown) => this.lastErrors.note(id, 'keepAwake', error));
+          context.keepAwake(working);
+        },
         done: () => {
           // Otherwise it would never get the message that has woken it.
           if (idle.get(id) === activity && activity.hasHadMessage) context.done();

@@ -6,11 +6,13 @@ import type { AgentId } from '../../base/value.ts';
 interface Call {
   readonly agent: AgentId;
   readonly phase: string;
-  readonly queue: { readonly isOfKind: boolean } | undefined;
+  readonly queue: { readonly isOfKind: boolean; readonly mailbox: { readonly concurrency: number } } | undefined;
   onThrow: Set<() => void> | undefined;
 }
 
 const current = new AsyncLocalStorage<Call>();
+
+export const currentCall = (): Call | undefined => current.getStore();
 
 /** Runs code of a handler. Only agents of a kind have a context, so the others do not pay for the tracking. */
 export const asCall = <Result>(invocation: Call, run: () => Result): Result =>

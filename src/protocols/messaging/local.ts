@@ -69,7 +69,15 @@ export interface MessagingStatus {
   readonly draining: boolean;
 }
 
+/** Wraps each call to an agent by its id. */
+export type CallWatch = <Reply>(
+  agent: AgentId,
+  options: CallOptions | undefined,
+  send: (options: CallOptions | undefined) => Promise<Reply>,
+) => Promise<Reply>;
+
 export class LocalMessaging implements Messaging {
+  watchCall: CallWatch | undefined;
   readonly self: NodeId;
   readonly limits: MessagingLimits;
   readonly dispatcher: Dispatcher;
@@ -244,6 +252,17 @@ export class LocalMessaging implements Messaging {
     this.stopped ? undefined : this.registry.lookup(agent)?.kind;
 
   #callFrom<Reply>(
+    scope: Invocation | undefined,
+    target: AgentId | Criteria,
+    message: unknown,
+    options: CallOptions | undefined,
+  ): Promise<Reply> {
+    if (this.watchCall === undefined || typeof target !== 'string')
+      return this.#callTraced(scope, target, message, options);
+    return this.watchCall(target, options, (watched) => this.#callTraced(scope, target, message, watched));
+  }
+
+  #callTraced<Reply>(
     scope: Invocation | undefined,
     target: AgentId | Criteria,
     message: unknown,

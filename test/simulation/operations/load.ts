@@ -10,6 +10,7 @@ import type { Record } from './record.ts';
 import { agents } from './workloads/agents.ts';
 import { alarms } from './workloads/alarms.ts';
 import { counter } from './workloads/counter.ts';
+import { durableCalls } from './workloads/durable.ts';
 import { locks } from './workloads/locks.ts';
 import { Payloads } from './workloads/payloads.ts';
 import { register } from './workloads/register.ts';
@@ -32,6 +33,7 @@ export const workloads = {
   streams,
   schedules,
   alarms,
+  durable: durableCalls,
 };
 export type WorkloadName = keyof typeof workloads;
 

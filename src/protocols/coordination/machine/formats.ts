@@ -29,10 +29,12 @@ export interface Features {
   readonly blockers: boolean;
   /** An agent that falls asleep and has kept nothing leaves no record. */
   readonly dropsBlank: boolean;
+  /** The replies to a silent client are dropped, so that checkpoints do not keep deleted data. */
+  readonly expiresReplies: boolean;
 }
 
-const inFormat6: Features = { stamps: false, blockers: false, dropsBlank: false };
-const inFormat7: Features = { stamps: true, blockers: true, dropsBlank: true };
+const inFormat6: Features = { stamps: false, blockers: false, dropsBlank: false, expiresReplies: false };
+const inFormat7: Features = { stamps: true, blockers: true, dropsBlank: true, expiresReplies: true };
 
 export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
 

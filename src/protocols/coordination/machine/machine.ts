@@ -100,7 +100,7 @@ export class CoordinationMachine implements Application {
   }
 
   get expiresReplies(): boolean {
-    return featuresOf(this.format).dropsBlank;
+    return featuresOf(this.format).expiresReplies;
   }
 
   get hasRows(): boolean {

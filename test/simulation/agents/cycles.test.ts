@@ -1,0 +1,29 @@
+/** Calls that wait for each other, between agents on two nodes. */
+import { expect, it } from 'vitest';
+import { durable } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+
+it('a cycle of durable calls fails and is named, a plain one is logged, and a slow chain is left alone', async () => {
+  const logged: string[] = [];
+  const [quiet, log] = [() => {}, (text: string) => void logged.push(text)];
+  const logger = { debug: quiet, info: quiet, warn: log, error: log };
+  await using sim = await simulateMesh({ nodes: [{ logger }, { logger }], validators: 1 });
+  const [a, b] = sim.nodes.map((mesh, at) => {
+    const relay = async (method: string, [kind, ...rest]: string[]): Promise<unknown> =>
+      kind === undefined ? sim.advance(3_000) : mesh.agents.get(kind, '1')[method]?.(rest, { timeoutMs: 5_000 });
+    const factory = () => ({
+      ask: durable((flow, path: string[]) => flow.step('relay', () => relay('ask', path))),
+      plain: (path: string[]) => relay('plain', path),
+    });
+    return mesh.agents.define(at ? 'b' : 'a', factory, { idleMs: 9_000, concurrency: 1, initialState: {} }).get('1');
+  });
+  await sim.advance(2_000);
+  await Promise.all([a?.ask(['b']), b?.plain(['a'])]);
+  const began = sim.now;
+  await expect(a?.ask(['b', 'a'])).rejects.toThrow('cycle: b/1 → a/1.ask → b/1.ask');
+  await expect(a?.ask(['a'])).rejects.toThrow('cycle: a/1 → a/1.ask');
+  expect(sim.now - began).toBeLessThan(1_000);
+  expect([await sim.nodes[0].workflows.list({ open: true }), logged]).toEqual([[], []]);
+  await expect(a?.plain(['b', 'a'])).rejects.toThrow('No answer');
+  expect(logged).toEqual([expect.stringContaining('cycle: b/1 → a/1.plain → b/1.plain')]);
+});
