@@ -24,17 +24,11 @@ const maxIdBytes = 256;
 
 export const keyedAgents: readonly Operation[] = [
   operation({
-    name: 'kinds',
-    route: 'agents kinds',
+    name: 'agents kinds',
     isReading: true,
     summary: 'count the agents that may sleep, by kind',
     input: { timeoutMs },
     run: ({ agents }, options, { signal }) => agents.kinds({ ...options, signal }),
-    text(kinds) {
-      if (kinds.length === 0) return `${paint.dim('No node defines a kind with idleMs.')}\n`;
-      const rows = kinds.map(({ kind, agents, awake }) => [kind, agents, awake, agents - awake].map(String));
-      return table(['KIND', 'AGENTS', 'AWAKE', 'ASLEEP'], rows);
-    },
   }),
   operation({
     name: 'agents find',

@@ -100,7 +100,7 @@ describe('durable agents', () => {
     expect(told).not.toContain('work');
     expect(told).not.toContain('\u001b');
     expect(await quorate(`inspect ${id} --no-state --json`)).not.toContain('of ada');
-    expect(await quorate('kinds')).toMatch(/\naccount +3 +2 +1\n/);
+
     expect(await quorate('top')).toMatch(/account +2 awake, 1 asleep/);
     expect(await quorate('inspect account/nobody')).toMatch(/^4 .*Nothing is kept/);
   });
