@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command, CommanderError } from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
@@ -142,6 +142,8 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
       .description('show help for a command or an error code')
       .helpGroup('A node:'),
   );
+  // The list has the command `help`, and must fit one screen.
+  program.addHelpOption(new Option('-h, --help').hideHelp());
   finish(program.commands);
   explainMistakes(program, args);
   try {

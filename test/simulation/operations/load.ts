@@ -103,7 +103,7 @@ export class Load {
 
   #workloadsOf(mesh: Mesh): [string, Workload][] {
     const isOld = mesh.streams === undefined;
-    return this.#workloads.filter(([, { isRecent }]) => !(isOld && isRecent));
+    return this.#workloads.filter(([, { isRecent, isMissing }]) => !isMissing && !(isOld && isRecent));
   }
 
   #client(workload: string, program: Program, mesh: Mesh): Client {

@@ -1,8 +1,11 @@
 /** Durable methods: each accepted call changes its agent once, after all calls that were accepted before it was sent. */
-import { durable, type Mesh } from '../../../../src/index.ts';
+import type { Mesh } from '../../../../src/index.ts';
+import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import { patience, type Workload } from './workload.ts';
 
+/** Undefined when the simulation runs a release that lacks it. A named import would then not load. */
+const { durable } = quorate;
 const keys = ['a', 'b'];
 
 const define = (mesh: Mesh) =>
@@ -42,7 +45,7 @@ export function durableCalls(record: Record): Workload {
   }
 
   return {
-    isRecent: true,
+    isMissing: durable === undefined,
     run({ mesh, signal, rng, repeat }) {
       const ledgers = define(mesh);
       kinds.set(mesh, ledgers);

@@ -19,6 +19,8 @@ export interface Client {
 export interface Workload {
   /** It needs format 6, and does not run on an earlier release. */
   readonly isRecent?: boolean;
+  /** The release under test lacks what it needs. */
+  readonly isMissing?: boolean;
   /** Runs in each process once its node has started. */
   run(client: Client): void;
   /** Runs in one process at the end, when the mesh is whole again. */
