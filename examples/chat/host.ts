@@ -12,7 +12,7 @@ await using mesh = await createMesh({
   networkKey,
   listen: ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'],
 });
-mesh.agents.define('chat', (context) => chat(mesh, context), { idleMs: 30_000 });
+mesh.agents.define('chat', (context) => chat(mesh, context), { idleMs: 30_000, initialState: {} });
 
 // The rest is for the demonstration: the page's Kill button, and the process that started this one.
 const kill = () => process.kill(process.pid, 'SIGKILL');

@@ -207,7 +207,8 @@ it('finds a schedule that cannot start its work behind a hundred others', async 
   };
   await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
   await small.schedules.resume('big');
-  const concerns = async () => concernsOfWork({ ...(await readHeld(small, new AbortController().signal)), agents: [] });
+  const concerns = async () =>
+    concernsOfWork({ ...(await readHeld(small, new AbortController().signal)), agents: [] }, Date.now());
   await expect
     .poll(concerns)
     .toMatchObject([{ what: 'Schedule big cannot start its work', why: expect.stringContaining('storage is full') }]);
