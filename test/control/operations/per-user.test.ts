@@ -109,7 +109,7 @@ describe('durable agents', () => {
     const [client, admin] = [await apiOf(mesh), await apiOf(mesh, { admin: true })];
     for (const route of ['kinds', 'find', 'inspect']) expect((await client.ask(`agents/${route}`)).status).toBe(403);
     expect(await client.ok('workflows/list', { agent: id })).toMatchObject([{ workflow: 'account.note' }]);
-    expect(await admin.ok('agents/kinds', {})).toMatchObject([{ kind: 'account', agents: 3 }]);
+    expect(await admin.ok('agents/kinds', {})).toContainEqual({ kind: 'account', agents: 3, awake: 2 });
     expect(await admin.ok('agents/inspect', { id })).toMatchObject({ state: { note: 'of ada#1%\u001b[2J' } });
     for (const asked of [{ prefix: 'ada#1%/' }, { prefix: `${id}/` }, { kind: 'account', after: 'ada#1%', limit: 1 }]) {
       expect(await admin.ok('agents/find', asked)).toMatchObject([{ id: `${id}/work` }]);
