@@ -363,7 +363,9 @@ export class Supervisor {
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
     const { host, kind } = newest.spec;
     if (host === undefined || !this.specs.hosts.has(host, kind)) return false;
-    // A host that restarted may have lost the spec.
-    return newest.author !== host || this.specs.isWritten(id, newest);
+    // A host that restarted may have lost the spec, and may since have written one that names another host.
+    return (
+      newest.author !== host || this.specs.of(id).some(({ author, spec }) => author === host && spec.host === host)
+    );
   }
 }
