@@ -28,9 +28,8 @@ export const exitCodes = {
 
 export const exitCodesHelp = `
 Exit codes: 0 done · 1 failed · 2 wrong usage · 3 no node, or --node needed
-            4 nothing matches · 5 outcome unknown (it may have run)
-            6 timed out · 7 not accepted · 8 lock lost or barrier broken
-            130 interrupted · 'lock' and 'claim' return the command's code`;
+  4 nothing matches · 5 outcome unknown (it may have run) · 6 timed out
+  7 not accepted · 8 lock lost or barrier broken · 130 interrupted`;
 
 const byCode: Partial<Record<ErrorCode, number>> = {
   INVALID_OPTIONS: exitCodes.usage,

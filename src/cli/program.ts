@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command, CommanderError, Option } from 'commander';
+import { Command, CommanderError } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
@@ -57,7 +57,8 @@ function groupOf(program: Command, name: string): Command {
 /** Gives every command the exit code help, and makes it throw instead of exiting the process. */
 function finish(commands: readonly Command[]): void {
   for (const command of commands) {
-    command.exitOverride().addHelpText('after', exitCodesHelp);
+    const passesOn = ['lock', 'claim'].includes(command.name()) ? "\n  Otherwise it returns the command's code." : '';
+    command.exitOverride().addHelpText('after', exitCodesHelp + passesOn);
     finish(command.commands);
   }
 }
@@ -142,8 +143,6 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
       .description('show help for a command or an error code')
       .helpGroup('A node:'),
   );
-  // The list has the command `help`, and must fit one screen.
-  program.addHelpOption(new Option('-h, --help').hideHelp());
   finish(program.commands);
   explainMistakes(program, args);
   try {
