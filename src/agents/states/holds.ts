@@ -47,7 +47,7 @@ const withdrawn = table<[session: number, id: string], number>('states.withdrawn
 const orphans = table<[kind: string, id: string], number>('states.orphan');
 /** The agents with a durable call that can go on. Each is held, or an orphan. */
 const due = table<[id: string]>('states.due');
-/** The durable calls of each agent. The journal keeps both tables up to date. */
+/** The durable calls of each agent, and their descendants. The journal keeps both tables up to date. */
 export const runsOfAgent = table<[id: string, run: number]>('states.run');
 
 /** Returns the payer of a node's rows that belong to no single kind. */

@@ -130,8 +130,8 @@ describe('durable calls', () => {
   it.each([0, 10_000])('go with their agent, %i ms after they were sent', async (ms) => {
     await using scene = await accounts();
     const { sim, ada, caller } = scene;
-    await ada.pay({ name: 'a' }, { idempotencyKey: 'k' });
-    const waiting = ada.pay({ name: 'b', waits: 'sleep' }).catch(({ message }) => message);
+    await ada.pay({ name: 'a', waits: 'child' }, { idempotencyKey: 'k', timeoutMs: 90_000 });
+    const waiting = ada.pay({ name: 'b', waits: 'child' }).catch(({ message }) => message);
     await Promise.all(Array.from({ length: 150 }, () => ada.pay.start({ name: 'queued' })));
     await sim.advance(ms);
     expect(await caller.agents.kinds()).toEqual([{ kind: 'account', agents: 1, awake: ms === 0 ? 1 : 0 }]);

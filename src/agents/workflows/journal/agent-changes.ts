@@ -3,7 +3,6 @@ import { runsOfAgent } from '../../states/holds.ts';
 import { droppedUpTo, firstOpenOf, hasLostRecord, tellOwner } from './agent-runs.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
-import { cancelChildren } from './deferred-work.ts';
 import { end, type Loss, lose } from './owners.ts';
 import { forget } from './retention.ts';
 import { payerOf, type Run } from './run.ts';
@@ -22,7 +21,7 @@ export function followRecord(change: Change, agent: string, how: Loss): void {
   change.agents.add(agent);
 }
 
-/** None of the agent's runs goes on after this. They are deleted in portions, and their steps are not undone. */
+/** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
 export function dropRuns(change: Change, agent: string): void {
   const { rows, runs } = change;
   const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
@@ -47,7 +46,6 @@ export function dropRun(change: Change, run: Run): void {
   if (run.ended === undefined) {
     tellOwner(change, run);
     Object.assign(run, { undoing: 'cancelled', undoneBy: run.starter, ended: 'cancelled', copying: undefined });
-    cancelChildren(change, run);
     end(change, run);
     change.context.emit(runTopic(run.id), true);
   }

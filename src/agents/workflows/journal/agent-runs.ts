@@ -12,7 +12,7 @@ import { holderToken, setDue, validHoldOf } from '../../states/holds.ts';
 import type { Change } from './change.ts';
 import { forEver, nodeTopic, runTopic, type Written } from './commands.ts';
 import { addMove } from './entries.ts';
-import { ownerKeyOf, payerOf, type Run } from './run.ts';
+import { agentOf, ownerKeyOf, payerOf, type Run } from './run.ts';
 import { dropped, queued } from './tables.ts';
 
 export const parkedPrefix = 'parked ';
@@ -24,8 +24,10 @@ const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parke
 /** The runs up to this number are those of a deleted agent. */
 export const droppedUpTo = (rows: RowReader, agent: string): number => rows.get(dropped, [agent]) ?? 0;
 
-export const isDropped = (rows: RowReader, { agent, number }: Run): boolean =>
-  agent !== undefined && number <= droppedUpTo(rows, agent);
+export function isDropped(rows: RowReader, run: Run): boolean {
+  const agent = agentOf(run);
+  return agent !== undefined && run.number <= droppedUpTo(rows, agent);
+}
 
 export const firstOpenOf = (rows: RowReader, agent: string): number | undefined =>
   rows.first(queued, [agent], { after: [agent, droppedUpTo(rows, agent)] })?.[0][1];

@@ -209,6 +209,7 @@ export const journalQueries = v.variant('kind', [
     details: flag,
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
+  v.strictObject({ kind: v.literal('journal.agent'), id: name }),
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 
@@ -290,6 +291,8 @@ export const entryRow = {
 };
 
 // Replies to clients.
+
+export const runsAgentSchema = v.object({ agent: v.optional(v.string()), holdsUp: v.boolean() });
 
 export const headSchema = v.strictObject({
   id: v.string(),

@@ -19,7 +19,7 @@ import {
 import { entryAt, isResult, isShort } from './entries.ts';
 import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
-import { findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
+import { agentOf, findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
 import { byWorkflow, entries, halted, offers, open, owned, part, queued, results, runRows, waits } from './tables.ts';
 import { readWorker } from './workers.ts';
 
@@ -27,6 +27,7 @@ import { readWorker } from './workers.ts';
 const maxPageBytes = 64 * 1024;
 const maxPageEntries = 256;
 const maxPageRuns = 100;
+const maxDepth = 64;
 const maxPageNames = 200;
 /** A page of runs also ends after this many rows, even if it is still empty. */
 const maxPageRows = 1_000;
@@ -40,6 +41,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
   if (run === undefined || isDropped(rows, run)) return refused('NOT_FOUND', { id: query.id });
+  if (query.kind === 'journal.agent') return done({ agent: agentOf(run), holdsUp: holdsUpItsAgent(rows, run) });
   if (query.kind === 'journal.question') {
     const index = indexIn(query.wait) ?? run.length;
     return done(
@@ -53,6 +55,13 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   const last = run.ended === undefined ? run.refusal : run.length - 1;
   const outcome = last === undefined ? firstInQueue(rows, run) : entryAt(rows, run, last).value;
   return done({ head: headOf(rows, run, query.details), ...(outcome !== undefined && { outcome }) });
+}
+
+/** Returns whether the run and its ancestors are open, up to a durable call. */
+function holdsUpItsAgent(rows: RowReader, run: Run | undefined, depth = 0): boolean {
+  if (run === undefined || run.ended !== undefined || depth > maxDepth) return false;
+  if (run.forAgent === undefined || run.parent === undefined) return run.agent !== undefined;
+  return holdsUpItsAgent(rows, readRun(rows, run.parent), depth + 1);
 }
 
 function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
@@ -143,7 +152,8 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   return { runs, next: undefined };
 }
 
-const matches = (run: Run, { open: isOpen, state, workflow = run.workflow }: Listing): boolean =>
+const matches = (run: Run, { open: isOpen, state, workflow = run.workflow, agent = run.agent }: Listing): boolean =>
+  agent === run.agent &&
   !run.isForgotten &&
   workflow === run.workflow &&
   isOpen !== (run.ended !== undefined) &&

@@ -96,6 +96,8 @@ export interface Run {
   agent: string | undefined;
   hold: number | undefined;
   parkedUntil: number | undefined;
+  /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
+  forAgent: string | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -149,6 +151,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   agent: undefined,
   hold: undefined,
   parkedUntil: undefined,
+  forAgent: undefined,
 });
 
 // Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
@@ -161,7 +164,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing, run.undoneBy, run.cancelledUpTo,
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
-  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil,
+  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -187,7 +190,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
   firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
-  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48],
+  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -228,3 +231,6 @@ export const payerOf = (run: Run, node: string = run.starter): Payer => ({ node:
 
 /** Returns the name under which the owner of a run finds it. */
 export const ownerKeyOf = ({ owner, agent }: Run): string => (agent === undefined ? `${owner}` : asHost(`${owner}`));
+
+/** Returns the agent to which a run belongs, as its call or as a descendant of one. */
+export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAgent;

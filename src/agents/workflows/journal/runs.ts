@@ -3,7 +3,7 @@
 import type { Value } from '../../../base/value.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
 import { runsOfAgent } from '../../states/holds.ts';
-import { isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
+import { agentOf, isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
 import { byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
 
 /** The indexes in which a head appears. */
@@ -89,11 +89,12 @@ export class Runs {
     }
   }
 
-  #indexByAgent(run: Run, agent: string, before: IndexKeys, now: IndexKeys): void {
-    for (const [index, has] of [
-      [runsOfAgent, 'isKnown'],
-      [queued, 'isOpen'],
+  #indexByAgent(run: Run, before: IndexKeys, now: IndexKeys): void {
+    for (const [index, has, agent] of [
+      [runsOfAgent, 'isKnown', agentOf(run)],
+      [queued, 'isOpen', run.agent],
     ] as const) {
+      if (agent === undefined) continue;
       if (now[has] && !before[has]) this.#rows.put(index, [agent, run.number], true, payerOf(run));
       else if (before[has] && !now[has]) this.#rows.delete(index, [agent, run.number]);
     }
@@ -112,7 +113,7 @@ export class Runs {
     }
     if (now.isOpen && !before.isOpen) rows.put(open, [number], workflow, payer);
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
-    if (run.agent !== undefined) this.#indexByAgent(run, run.agent, before, now);
+    if (agentOf(run) !== undefined) this.#indexByAgent(run, before, now);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

@@ -13,7 +13,7 @@ import { add, entryAt } from './entries.ts';
 import { assign, end, release } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
-import { newRun, payerOf, type Run } from './run.ts';
+import { agentOf, newRun, payerOf, type Run } from './run.ts';
 import { passMail, putBack } from './signals.ts';
 import { children, part } from './tables.ts';
 import { watchTimeouts } from './timeouts.ts';
@@ -35,13 +35,21 @@ function create(
   return run;
 }
 
+/** A run that only waits to be deleted with its agent is deleted now, so that its id is free. */
+function findKept(change: Change, id: string): Run | undefined {
+  const run = change.runs.find(id);
+  if (run === undefined || !isDropped(change.rows, run)) return run;
+  dropRun(change, run);
+  return undefined;
+}
+
 export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
-  const { rows, runs, time } = change;
+  const { rows, time } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
   const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
-  const parent = parentId === undefined ? undefined : runs.find(parentId);
-  const known = runs.find(id);
+  const parent = parentId === undefined ? undefined : findKept(change, parentId);
+  const known = findKept(change, id);
   const isSuperseded = known !== undefined && parent !== undefined && supersedes(change, parent, known);
   if (known !== undefined && !isSuperseded) {
     if (known.workflow !== workflow || known.agent !== undefined || !beganWith(change, known, input)) {
@@ -65,6 +73,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   if (parent !== undefined) {
     run.isUndoable = undoable === true;
+    run.forAgent = agentOf(parent);
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
@@ -81,25 +90,25 @@ export function startCall(
   { id, workflow, input, trace }: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
-  const { rows, runs, time } = change;
-  const known = runs.find(id);
-  if (known !== undefined && !isDropped(change.rows, known)) {
+  const { rows, time } = change;
+  const known = findKept(change, id);
+  if (known !== undefined) {
     const isSame = known.agent === agent && known.workflow === workflow && beganWith(change, known, input);
     // The answer to the first claim may have been lost.
     if (known.owner !== undefined) tellOwner(change, known);
     return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
   }
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
-  if (known !== undefined) dropRun(change, known);
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
-  giveTo(run, { agent, version });
+  giveTo(run, { agent, version, forAgent: undefined });
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   advance(change, agent, run);
   return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
 }
 
 /** The keys of its steps always have its number, so that no id of an agent's runs needs to be remembered. */
-function giveTo(run: Run, { agent, version }: Pick<Run, 'agent' | 'version'>): void {
+function giveTo(run: Run, { agent, version, forAgent }: Pick<Run, 'agent' | 'version' | 'forAgent'>): void {
+  run.forAgent = forAgent;
   if (agent === undefined) return;
   Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }
@@ -169,7 +178,7 @@ export function rerun(
   { id, as, reused, version = 0, generated }: JournalCommand & { kind: 'journal.rerun' },
 ): Answer {
   const { rows, runs, time } = change;
-  const known = runs.find(as);
+  const known = findKept(change, as);
   if (known !== undefined) {
     const isSame = known.rerunOf === id && (known.continued > 0 || known.source === source.number);
     return isSame ? done() : refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });

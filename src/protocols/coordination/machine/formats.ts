@@ -52,7 +52,7 @@ export function isKnownIn(format: number, request: Request): boolean {
   const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (format >= 7) return true;
-  if (kind.startsWith('documents.')) return false;
+  if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'storage.quota') return room === undefined;
   if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part);
   if (kind.startsWith('schedules.')) return kind !== 'schedules.ring' && recalls === undefined;
