@@ -80,7 +80,7 @@ export interface Flow {
    * Waits for approval through `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` if
    * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given.
    */
-  approve(name: string, question?: unknown, options?: WaitOptions): Promise<Approval>;
+  approve(name: string, question?: unknown, options?: AskOptions): Promise<Approval>;
   /**
    * Starts another workflow, and resolves with its result. Rejects like a step. While the child is stuck, it waits. If
    * this run fails or is cancelled, a child that is still running is cancelled and undone first, unless it already
@@ -123,6 +123,11 @@ export interface WaitOptions {
   readonly timeoutMs?: number;
   /** Ends the wait with an `AbortError`, whose `cause` is the signal's reason. A replay gets the same error. */
   readonly signal?: AbortSignal | undefined;
+}
+
+export interface AskOptions extends WaitOptions {
+  /** Records that approval was given elsewhere, and asks nobody. A question that the run has asked already stands. */
+  readonly granted?: boolean | undefined;
 }
 
 export interface StepOptions<T> {

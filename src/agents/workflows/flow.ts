@@ -39,6 +39,7 @@ const stepArguments = v.object({
 });
 const sleepArguments = v.object({ ms: timeFrom(0), ...signalArguments.entries });
 const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)), ...signalArguments.entries });
+const askArguments = v.object({ ...waitArguments.entries, granted: v.optional(v.boolean('must be true or false')) });
 const list = v.custom<readonly unknown[]>(Array.isArray, 'must be an array');
 const mapArguments = v.object({
   items: list,
@@ -147,9 +148,10 @@ export function flowOver(execution: Execution, version: number, replay: () => vo
       return (await waits.begin({ label: `event ${name}`, timeoutMs, signal }).outcome) as never;
     }, true),
     approve: handedOut(async (name, given, options = {}) => {
-      const { timeoutMs, signal } = checkCall('flow.approve', waitArguments, options, { name });
+      const { timeoutMs, signal, granted } = checkCall('flow.approve', askArguments, options, { name });
       const question = encodeLarge('A question', given);
-      const answer = await waits.begin({ label: `approval ${name}`, question, timeoutMs, signal }).outcome;
+      const known = granted ? { value: { approved: true } } : undefined;
+      const answer = await waits.begin({ label: `approval ${name}`, question, known, timeoutMs, signal }).outcome;
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);
       return approval;

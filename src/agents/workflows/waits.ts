@@ -33,6 +33,8 @@ export interface WaitSpec {
   /** `event <name>` or `approval <name>`. */
   readonly label: string;
   readonly question?: Uint8Array;
+  /** The answer, if nobody needs to be asked. */
+  readonly known?: Pick<Signal, 'value'> | undefined;
   readonly timeoutMs: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -103,7 +105,7 @@ export class Wait implements RaceEntrant {
     const { label: name, question, timeoutMs, signal } = terms;
     let written: Promise<void> | undefined;
     if (execution.progress.waitingSince(call) === undefined) {
-      const left = unread && (await unread);
+      const left = terms.known ?? (unread && (await unread));
       written = execution.write(
         left === undefined
           ? {

@@ -35,8 +35,9 @@ export function approvals({ steps, turns, policy, timeoutMs, endsToAsk, isSigned
     // A tool that the client or the provider runs ends the loop, and is approved there.
     if (execute === undefined) return status;
     if (status.type === 'user-approval') {
-      if ((endsToAsk || isSigned) && isApproved(asked)) status = { type: 'approved' };
-      else if (!endsToAsk) status = await askPerson(steps, asked, status.reason, timeoutMs);
+      // A signed approval is a call of the run too, so that the later calls have the same numbers with or without it.
+      if (!endsToAsk) status = await askPerson(steps, asked, status.reason, timeoutMs, isSigned && isApproved(asked));
+      else if (isApproved(asked)) status = { type: 'approved' };
     }
     const willRun = status.type !== 'denied' && status.type !== 'user-approval';
     if (inSteps.has(execute)) turns.expect(messages, toolCall.toolCallId, willRun);
@@ -99,11 +100,16 @@ async function askPerson(
   { toolCall: { toolName: tool, input } }: Asked,
   reason: string | undefined,
   timeoutMs: number | undefined,
+  granted: boolean,
 ): Promise<Status> {
   const withReason = (note: unknown): { reason?: string } => (typeof note === 'string' ? { reason: note } : {});
   try {
     const question = { tool, input: pack(input), ...withReason(reason) };
-    const { note } = await flow.approve(tool, question, { signal, ...(timeoutMs !== undefined && { timeoutMs }) });
+    const { note } = await flow.approve(tool, question, {
+      signal,
+      granted,
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    });
     return { type: 'approved', ...withReason(note) };
   } catch (error) {
     if (isQuorateError(error, 'NOT_PERMITTED')) return { type: 'denied', ...withReason(error.data['note']) };
