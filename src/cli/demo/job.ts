@@ -46,6 +46,7 @@ export class IndexJob {
   #wake = (): void => undefined;
   #failure: unknown;
 
+  /** The calls between the coordinator and the agents, in both directions. */
   calls = 0;
   rerouted = 0;
   reindexed = 0;
@@ -128,6 +129,7 @@ export class IndexJob {
 
   /** Returns the files of a batch, for an agent that has restarted. */
   textsOf(batch: number): readonly TextFile[] {
+    this.calls += 1;
     this.reindexed += 1;
     return this.#batches[batch]?.files ?? [];
   }

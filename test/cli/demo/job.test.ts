@@ -45,6 +45,12 @@ describe('the indexing job', () => {
     expect(job).toMatchObject({ rerouted: 0, reindexed: 0 });
   });
 
+  it('counts the calls with which a restarted agent fetches its batches', () => {
+    const job = startJob();
+    for (const { id, files } of batches) expect(job.textsOf(id)).toBe(files);
+    expect(job).toMatchObject({ calls: batches.length, reindexed: batches.length });
+  });
+
   it('waits until a lost agent runs again, which has what it held', async () => {
     for (const id of ['b', 'c']) await register(id, indexer());
     const handler = indexer();
