@@ -45,7 +45,6 @@ test('what was saved survives kill -9 of every node, and is served by nodes that
 });
 
 async function exchange(one: Mesh, two: Mesh, text: string) {
-  await meet(one, two);
   const here = await one.documents.open('plan');
   here.getText('body').insert(0, text);
   const there = await two.documents.open('plan');
@@ -57,11 +56,18 @@ async function exchange(one: Mesh, two: Mesh, text: string) {
 
 test('two nodes that do not listen share 10 MB through a relay', async () => {
   const relay = await node();
-  await exchange(await beside([relay], { listen: [] }), await beside([relay], { listen: [] }), 'x'.repeat(10e6));
+  const [one, two] = [await beside([relay], { listen: [] }), await beside([relay], { listen: [] })];
+  await meet(one, two);
+  await exchange(one, two, 'x'.repeat(10e6));
 });
 
 test('two nodes that listen but cannot dial each other share through a member that reaches both', async () => {
   const middle = await node();
   const cutOff = async () => beside([middle], { announce: [await freeAddress()] });
-  await exchange(await cutOff(), await cutOff(), 'Ship');
+  const [one, two] = [await cutOff(), await cutOff()];
+  // That is how such nodes see each other from their second failed dial on.
+  await pollUntil(() =>
+    [one.membership.get(two.id), two.membership.get(one.id)].every((it) => it?.state === 'suspect'),
+  );
+  await exchange(one, two, 'Ship');
 });

@@ -26,7 +26,7 @@ export interface DocumentsParts {
 
 export interface Member {
   readonly store: DocumentStore;
-  readonly network: Pick<Network, 'self' | 'handle' | 'peers' | 'isConnected' | 'on'>;
+  readonly network: Pick<Network, 'self' | 'handle' | 'connect' | 'peers' | 'isConnected' | 'on'>;
   /** Opens a channel for documents, and connects first if necessary. */
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
   /** Resolves when this node has joined its mesh, or has found that it is alone. */

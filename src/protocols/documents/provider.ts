@@ -21,6 +21,7 @@ import { around } from './neighbours.ts';
 import { checkSync, type DocumentsParts, type Member, type Opening } from './parts.ts';
 import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
+import { openChannel } from './route.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
@@ -240,11 +241,12 @@ export class Provider {
 
   #linkTo(peer: NodeId): Link {
     const { clock, rng, onError, member } = this.#parts;
-    const { open, onMisbehaviour } = member as Member; // Only a member has peers.
+    const { onMisbehaviour } = member as Member; // Only a member has peers.
     const link =
       this.#links.get(peer) ??
       new Link(peer, {
-        ...{ self: this.#holders.self, clock, rng, open, onMisbehaviour, onError },
+        ...{ self: this.#holders.self, clock, rng, onMisbehaviour, onError },
+        open: (to, signal) => openChannel(this.#parts, to, signal),
         onFrame: (from, wire, frame) => this.#take(from, wire, frame),
         onIdle: () => this.#links.delete(peer),
       });
