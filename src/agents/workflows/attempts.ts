@@ -1,5 +1,4 @@
 /** Runs the functions of one run's steps and undos: with retries and timeouts, when a slot is free and no pause holds. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../base/errors.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
@@ -17,6 +16,7 @@ import type { OwnJournal } from './own-journal.ts';
 import type { Failures } from './progress.ts';
 import { noteAfterMs } from './slow-steps.ts';
 import { AttemptContext } from './step-context.ts';
+import { inRun, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export type Tries = {
@@ -64,20 +64,13 @@ export const abandoned = new Error('The job has no outcome on this node.');
 
 const longestBackoffMs = 60_000;
 
-/**
- * Says whose step is running. Calls inside a step are forbidden: a replay skips the step, and would number the later
- * calls differently.
- */
-const inStep = new AsyncLocalStorage<{ readonly of: Attempts }>();
-
 export class Attempts {
   readonly #parts: AttemptParts;
   readonly #journal: OwnJournal;
-  /** Aborts when this node stops executing the run. */
-  readonly #over: WideAbort;
+  readonly #tenure: Tenure;
   /** The run is being handed over. A step that waits for a retry is left to another node. */
   #isLeaving = false;
-  /** Aborts then, or with `#over`. */
+  /** Aborts then, or with the end of the tenure. */
   readonly #gone = new WideAbort();
   /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
   readonly #halted = new WideAbort();
@@ -89,16 +82,16 @@ export class Attempts {
   #queued = 0;
   #withSlot = 0;
 
-  constructor(parts: AttemptParts, journal: OwnJournal, over: WideAbort) {
+  constructor(parts: AttemptParts, journal: OwnJournal, tenure: Tenure) {
     this.#parts = parts;
     this.#journal = journal;
-    this.#over = over;
+    this.#tenure = tenure;
   }
 
   /** Identifies the attempt in which the calling code runs, if that is one of this run. */
   get current(): object | undefined {
-    const attempt = inStep.getStore();
-    return attempt?.of === this ? attempt : undefined;
+    const place = inRun.getStore();
+    return place?.tenure === this.#tenure ? place.step : undefined;
   }
 
   get isQueued(): boolean {
@@ -177,7 +170,7 @@ export class Attempts {
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
   async try(job: Job, unwanted: WideAbort): Promise<Tried> {
     const { call, name, earlier } = job;
-    const { retries = 0, backoffMs = 1_000, signal } = job.options;
+    const { backoffMs = 1_000, signal } = job.options;
     const { tools, agreedNow } = this.#parts;
     const backoff = new Backoff(tools.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
     const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
@@ -197,8 +190,8 @@ export class Attempts {
       const { error, value } = tried;
       if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
       const limitedMs = limitedForMs(error);
-      const counts = limitedMs === undefined && !lacksQuorum(error);
-      if (counts && (attempt > retries || isPermanent(error))) return tried;
+      if (!isRetried(job, attempt, error)) return tried;
+      const counts = isCounted(error);
       if (counts) attempt += 1;
       waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
       // A spent budget may hold a step for weeks. One note says so, however often the step asks.
@@ -237,9 +230,10 @@ export class Attempts {
     );
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
+    const step = { call: job.call, isRetried: (error: unknown) => isRetried(job, attempt, error) };
     let blocked: QuorateError | undefined;
     const running = underLease(
-      () => inStep.run({ of: this }, traced),
+      () => inRun.run({ tenure: this.#tenure, step }, traced),
       `Step '${name}'`,
       leaseMs,
       tools,
@@ -265,7 +259,7 @@ export class Attempts {
         void this.track(left as Promise<void>, true);
       }
       // The step blocked the event loop until the lease was lost. A retry would do the same.
-      if (blocked !== undefined && this.#over.aborted) {
+      if (blocked !== undefined && this.#tenure.over.aborted) {
         return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
       }
       unwanted.throwIfAborted();
@@ -310,7 +304,7 @@ export class Attempts {
         if (!slots.tryAcquire()) await this.#queue(needless);
         this.#withSlot += 1;
       }
-      while (this.#journal.isBehind && !this.#over.aborted) await this.#journal.written();
+      while (this.#journal.isBehind && !this.#tenure.over.aborted) await this.#journal.written();
       if (this.#pause === undefined) return leave;
       leave();
     }
@@ -325,6 +319,11 @@ export class Attempts {
     }
   }
 }
+
+const isCounted = (error: unknown): boolean => limitedForMs(error) === undefined && !lacksQuorum(error);
+
+const isRetried = ({ options: { retries = 0 } }: Job, attempt: number, error: unknown): boolean =>
+  !isCounted(error) || (attempt <= retries && !isPermanent(error));
 
 const isPermanent = (error: unknown): boolean =>
   isNonRetryable(error) ||

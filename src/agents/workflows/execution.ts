@@ -25,19 +25,19 @@ import {
   causeIn,
   decoded,
   encodeFailure,
-  endsItsProcesses,
-  lostTooMany,
   notAwaited,
   notOwner,
   type StuckReason,
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts, type Step } from './jobs.ts';
-import { type Entry, type Head, isLargeValue, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
+import { canPark, type ParkingParts, park } from './parking.ts';
 import { Progress } from './progress.ts';
-import type { RunEnd } from './run-result.ts';
+import { inRun, Tenure } from './tenure.ts';
+import { failIfPoison, isUndoing, type UndoingParts, undo } from './undoing.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, Pick<OwnJournalParts, 'sendEnd'> {
@@ -65,10 +65,9 @@ export class Execution {
   readonly id: string;
   readonly progress = new Progress();
   readonly children: Children;
+  readonly tenure: Tenure;
   readonly #parts: ExecutionParts;
-  /** Aborts when this node stops executing the run. */
-  readonly #over = new WideAbort();
-  /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
+  /** Aborts with the end of the tenure, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
   readonly #calls = new OpenCalls();
   readonly #journal: OwnJournal;
@@ -84,10 +83,6 @@ export class Execution {
   #isClosed = false;
   /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
-  /** The run's last entry is on its way to the validators. */
-  #hasSentEnd = false;
-  /** Set when they have stored it. */
-  #ended: RunEnd | undefined;
   readonly #stall: Alarm;
   readonly #beganAt: number;
   /** The time at which the latest call ended; 0 before the code runs. */
@@ -98,8 +93,9 @@ export class Execution {
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
+    this.tenure = new Tenure(parts, parts.sendEnd !== undefined);
     this.#beganAt = parts.tools.clock.now();
-    const over = this.#over;
+    const { over } = this.tenure;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
     const journal = new OwnJournal({
       tools: parts.tools,
@@ -116,7 +112,7 @@ export class Execution {
       },
       onLost: (error) => this.stop(error),
     });
-    const [attempts, isolation] = [new Attempts(parts, journal, over), new CrashIsolation(parts.tools, journal)];
+    const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.tools, journal)];
     const { progress } = this;
     this.#jobs = new Jobs(parts, { journal, attempts, isolation, progress, over, refuse: (why) => this.#refuse(why) });
     this.children = new Children(parts, () => over.share());
@@ -141,22 +137,22 @@ export class Execution {
   }
 
   get isOver(): boolean {
-    return this.#over.aborted;
+    return this.tenure.over.aborted;
   }
 
-  /** False if it is over, or can be parked: the code only waits for signals, timers, children or the end of a pause. */
+  /** False if it is over, or can be parked. */
   get isWorking(): boolean {
-    if (this.isOver) return false;
-    const isLevel = !this.#isDelivering && this.delivered === this.#journal.entries.length && !this.#journal.written();
-    const waits = this.#calls.size > 0 && this.#attempts.isResting && this.children.awaited.size <= maxAwaited;
-    return !isLevel || !waits || this.#isClosed || this.#ending.aborted;
+    return !this.isOver && (this.#isDelivering || this.#isClosed || this.#ending.aborted || !canPark(this.#inner));
   }
 
-  /** Gives up a run that is not working, until what it waits for has happened. */
   park(): Promise<void> {
-    const parks = { length: this.delivered, until: this.#calls.nextTimerAt, children: [...this.children.awaited] };
-    this.#attempts.stop(notOwner());
-    return this.write({ kind: 'left', parks });
+    return park(this.#inner);
+  }
+
+  get #inner(): ParkingParts & UndoingParts {
+    const { tenure, children, delivered } = this;
+    const [journal, attempts, jobs, calls] = [this.#journal, this.#attempts, this.#jobs, this.#calls];
+    return { tenure, children, delivered, journal, attempts, jobs, calls };
   }
 
   /** Stands in for the code of a durable method that the agent no longer has. */
@@ -167,13 +163,13 @@ export class Execution {
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    const [journal, isolation, over] = [this.#journal, this.#isolation, this.#over];
+    const [journal, isolation, over] = [this.#journal, this.#isolation, this.tenure.over];
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
     this.#jobs.writeLeftovers();
     await journal.written();
-    if (await this.#failIfPoison()) return;
+    if (await failIfPoison(this.#inner, isolation, this.#ending.aborted)) return;
     await isolation.begin(over);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
@@ -184,45 +180,9 @@ export class Execution {
     void this.#deliver();
   }
 
-  /** Fails a run that ends its processes. Returns true if it was ended without its code, which only undos still need. */
-  async #failIfPoison(): Promise<boolean> {
-    const { entries } = this.#journal;
-    const { crashes } = this.#isolation;
-    if (crashes.isPoison && !this.#ending.aborted) {
-      const error = endsItsProcesses(this.id, crashes.losses, crashes.isOnCode ? undefined : crashes.step);
-      await this.write({ kind: 'failing', value: encodeFailure(error) });
-    }
-    const isNeedless = crashes.hasFailedAsPoison && !entries.some(({ kind }) => kind === 'done');
-    if (!isNeedless && !(crashes.isPoison && crashes.isOnCode)) return false;
-    const index = entries.findIndex(isUndoing);
-    const entry = entries[index];
-    if (entry !== undefined) await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(crashes.losses));
-    return true;
-  }
-
   /** Reads new entries until the local journal has `length` entries. */
   readUpTo(length: number): void {
     void this.#journal.read(length);
-  }
-
-  /**
-   * Resolves when this node stops executing the run: with its end, if this node wrote that. Returns undefined if the end
-   * may be stored already, because the id could belong to another run by now.
-   */
-  whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    if (this.#hasSentEnd || this.#over.aborted || signal?.aborted) return undefined;
-    return new Promise((resolve, reject) => {
-      const onOver = (): void => {
-        signal?.removeEventListener('abort', onAbort);
-        resolve(this.#ended);
-      };
-      const onAbort = (): void => {
-        this.#over.unlisten(onOver);
-        reject(signal?.reason);
-      };
-      this.#over.listen(onOver);
-      signal?.addEventListener('abort', onAbort, { once: true });
-    });
   }
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
@@ -240,7 +200,7 @@ export class Execution {
 
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
-    this.#over.abort(reason);
+    this.tenure.over.abort(reason);
     this.#journal.close();
     this.#attempts.stop(reason);
     this.#endSteps(reason);
@@ -259,7 +219,7 @@ export class Execution {
     this.assertOutsideOfSteps(name);
     const number = this.#calls.made;
     const written = this.#calls.ahead.get(number);
-    if (this.#isFrozen || this.#isClosed || this.#over.aborted) return;
+    if (this.#isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
@@ -271,6 +231,7 @@ export class Execution {
     else if (!this.#ending.aborted || call.isChild) call.begin(number);
   }
 
+  /** A replay skips the step, and would number the later calls differently. */
   assertOutsideOfSteps(name: string): void {
     if (this.currentStep !== undefined) throw calledInStep(this.id, name);
   }
@@ -299,7 +260,7 @@ export class Execution {
 
   /** Resolves when this entry and all earlier ones are in the journal. */
   write(entry: Written): Promise<void> {
-    this.#hasSentEnd ||= entry.kind === 'ended';
+    this.tenure.hasSentEnd ||= entry.kind === 'ended';
     return this.#journal.write(entry);
   }
 
@@ -319,14 +280,14 @@ export class Execution {
       if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
       this.#end = end;
     } catch (error) {
-      if (!this.#over.aborted) this.#parts.tools.onThrown?.(error, `Run '${this.id}'`);
+      if (!this.isOver) this.#parts.tools.onThrown?.(error, `Run '${this.id}'`);
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
     void this.#deliver();
   }
 
   async #run(input: Uint8Array | undefined): Promise<void> {
-    const running = (async () => this.#parts.code(this, decoded(input)))();
+    const running = inRun.run({ tenure: this.tenure }, async () => this.#parts.code(this, decoded(input)));
     await whenSettled(running);
     await this.close(async () => {
       const value = encodeLarge('The result of a workflow', await running);
@@ -337,10 +298,10 @@ export class Execution {
 
   /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
   async #deliver(): Promise<void> {
-    if (this.#isDelivering || this.now === 0 || this.#over.aborted) return;
+    if (this.#isDelivering || this.now === 0 || this.isOver) return;
     this.#isDelivering = true;
     const { tools, turns } = this.#parts;
-    const over = this.#over;
+    const { over } = this.tenure;
     await settled();
     for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
       // The last outcome may be what makes the code end its process, and undoing does not need it.
@@ -392,17 +353,12 @@ export class Execution {
   #deliverOne(entry: Entry, value: Uint8Array | undefined): void {
     if (isUndoing(entry)) {
       this.#isFrozen = true;
-      void this.#parts.context.run(this.#undo, this, entry, value);
+      void this.#parts.context.run(undo, undefined, this.#inner, entry, value);
     }
     if (this.#isFrozen || !isOutcome(entry) || !this.#calls.has(entry.call ?? -1)) return;
     this.now = entry.at;
     this.#resumedAt = this.progress.heardAt(this.delivered - 1, entry);
     this.#calls.settle(entry, value, this.delivered - 1);
-  }
-
-  async #undo({ kind }: Entry, value: Uint8Array | undefined, unreached?: Error): Promise<void> {
-    if (!(await this.#jobs.undoAll(this.#calls.made, unreached))) return;
-    await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
   }
 
   #refuseNext(): void {
@@ -437,23 +393,16 @@ export class Execution {
     else if (isUndoing(entry)) {
       this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
       if (kind === 'cancel') this.#attempts.resume();
-    } else if (kind === 'ended' || kind === 'continued') this.#onEnd(entry);
-  }
-
-  #onEnd({ kind, name, value }: Entry): void {
-    const { id, workflow, onEnded } = this.#parts;
-    if (kind === 'ended' && this.#hasSentEnd && typeof value !== 'number' && !isLargeValue(value)) {
-      this.#ended = { head: { id, workflow, state: name as Head['state'] }, outcome: value };
+    } else if (kind === 'ended' || kind === 'continued') {
+      if (kind === 'ended') this.tenure.onEnded(entry);
+      this.stop(hasEnded);
+      this.#parts.onEnded();
     }
-    this.stop(hasEnded);
-    onEnded();
   }
 }
 
 /** One error for all runs, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
-
-const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
 
 /** Resolves when the microtask queue has drained. Must be called from a microtask. */
 const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));

@@ -122,9 +122,9 @@ export class WorkflowWorker {
     };
   }
 
-  /** See `Execution.whenEnded`. Returns undefined if this node does not execute the run. */
+  /** See `Tenure.whenEnded`. Returns undefined if this node does not execute the run. */
   endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    return this.#find(id)?.whenEnded(signal);
+    return this.#find(id)?.tenure.whenEnded(signal);
   }
 
   #find(id: string): Execution | undefined {
