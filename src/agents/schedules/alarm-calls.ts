@@ -3,7 +3,8 @@
  * must still be found when its agent is deleted. Each row goes soon after its task.
  */
 import type { RowCommandContext, RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
-import { table } from '../../protocols/coordination/machine/rows.ts';
+import { type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
+import { numbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import { alarmsQueue, alarmsTopic } from './commands.ts';
 import { backoffAfter, payerOf, type Schedule } from './store.ts';
 import { stateOfTask } from './targets.ts';
@@ -28,6 +29,12 @@ const maxWithdrawn = 25;
 export function noteCall(context: RowContext, { name, owner }: Schedule, token: number, id: string): void {
   context.rows.put(byName, [name, token], true, payerOf({ owner }));
   checkIn(context, token, { name, owner, id, startedAt: context.time }, 2_000);
+}
+
+/** Returns the number of a call's task. */
+export function taskOfCall(rows: RowReader, token: number): number | undefined {
+  const call = rows.get(calls, [token]);
+  return call && rows.get(numbers, [alarmsQueue, call.id]);
 }
 
 function checkIn(context: RowContext, token: number, call: Omit<AlarmCall, 'checkAt'>, ms: number): void {

@@ -14,10 +14,16 @@ const sender = /^quorate\talarm\t(\d{1,16})$/;
 /** Returns the `from` of a call. The key of its task ends with its token. */
 export const senderOfAlarm = (key: string): string => `quorate\talarm\t${key.slice(key.lastIndexOf('#') + 1)}`;
 
+/** Returns the token of the call, if the sender is an alarm. */
+export function callOfSender(from: string): number | undefined {
+  const token = sender.exec(from)?.[1];
+  return token === undefined ? undefined : Number(token);
+}
+
 /** Resolves with whether the handler is to run. Undefined if the message is not an alarm. */
 export function confirmAlarm(client: CommandClient, from: string): Promise<boolean> | undefined {
-  const token = sender.exec(from)?.[1];
-  return token === undefined ? undefined : ring(client, Number(token));
+  const token = callOfSender(from);
+  return token === undefined ? undefined : ring(client, token);
 }
 
 async function ring(client: CommandClient, token: number): Promise<boolean> {

@@ -40,8 +40,15 @@ const writer = whole(1);
 const after = v.optional(whole());
 const stamp = v.optional(whole());
 
+/** What a stream is written for: a run (its owner's token, its id, the step), a task, or the call of an alarm. */
+const work = v.union([
+  v.strictTuple([v.literal('run'), whole(), text(1, 4_096), v.optional(whole())]),
+  v.strictTuple([v.picklist(['task', 'alarm']), whole()]),
+]);
+export type Work = v.InferOutput<typeof work>;
+
 const parts = {
-  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), ...config }),
+  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), work: v.optional(work), ...config }),
   write: v.strictObject({ name, writer, items, after }),
   close: v.strictObject({
     name,

@@ -3,12 +3,12 @@ import * as v from 'valibot';
 import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { closable } from '../../base/runtime/closable.ts';
-import { isNonRetryable } from '../../base/thrown.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { ifHandlerThrows } from '../../protocols/messaging/current-call.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
+import { type CurrentWork, currentWork, mayBeRetried } from './current-work.ts';
 import { errorIn, restarted } from './errors.ts';
 import { formatOffset, offsetPattern } from './offsets.ts';
 import { type NamedParts, readAs } from './positions.ts';
@@ -71,25 +71,31 @@ export class StreamHandle<T> implements Stream<T> {
 
   async open(options?: OpenStreamOptions): Promise<Writer<T>> {
     const { owner, tools } = this.#parts;
-    const writer = await this.#open(options);
-    if (owner !== undefined) ifHandlerThrows(owner.id, () => writer.abortUnlessUsed(tools.clock));
+    const [writer, work] = await this.#open(options);
+    work?.watch?.(writer);
+    const threw = 'The handler that opened the stream threw, and did not end it.';
+    if (owner !== undefined) ifHandlerThrows(owner.id, () => writer.closeUnlessUsed(tools.clock, new Error(threw)));
     return writer;
   }
 
-  async #open(options: OpenStreamOptions | undefined): Promise<Writer<T>> {
+  async #open(options: OpenStreamOptions | undefined): Promise<[Writer<T>, CurrentWork | undefined]> {
     const { token, graceMs, signal } = checkCall('open', openArguments, options);
-    const { writing, name, config, owner } = this.#parts;
+    const { tools, writing, name, config, owner } = this.#parts;
+    const work = options?.graceMs === undefined ? currentWork(tools, token) : undefined;
     // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
     const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
-    const opening = writing.open<T>({ name, graceMs, ...config, ...(token !== undefined && { token }) }, over);
+    const part = { name, graceMs, ...config, ...(token !== undefined && { token }), ...(work && { work: work.id }) };
+    const opening = writing.open<T>(part, over);
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
-    return opening;
+    return [await opening, work];
   }
 
   async pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void> {
     checked(sourceArgument, { source });
-    const writer = await this.#open(options);
-    await writer.pipe(source, (error) => options?.token !== undefined && !isNonRetryable(error));
+    const [writer, work] = await this.#open(options);
+    work?.watch?.(writer);
+    const isRetried = options?.token === undefined ? work?.isRetried : mayBeRetried;
+    await writer.pipe(source, (error) => isRetried?.(error) === true);
   }
 
   async append(value: T): Promise<string> {

@@ -130,6 +130,8 @@ function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
     head.restarts += 1;
   }
   Object.assign(head, { owner: node, writer: [epoch, writer, graceMs, part.agentToken] });
+  if (part.work === undefined) delete head.work;
+  else head.work = [part.work, context.time];
   adopt(head, part);
   context.rows.put(held, [node, epoch, name], true, payerOf(node, name));
   save(context, name, head);

@@ -3,6 +3,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { stampOf, unlimited } from './commands.ts';
 import { batches, bytesIn, type Changes, errorOf, type Head, heads, itemsIn, payerOf, positions } from './store.ts';
+import { stateOfWork } from './work-state.ts';
 
 export const streamKeepMs = 86_400_000;
 export const topicKeepMs = 7 * 86_400_000;
@@ -33,13 +34,32 @@ function isOver(since: number, head: Head, time: number, isShort: boolean): bool
 const isTooLarge = ({ bytes, keepBytes = unlimited }: Head, oldestBytes: number): boolean =>
   bytes - oldestBytes >= keepBytes;
 
+const graceEndOf = ({ changedAt, work, writer }: Head): number =>
+  Math.max(changedAt, work?.[1] ?? 0) + (writer?.[2] ?? 0);
+
+/** Streams look at their work, so work without streams pays nothing. Round times let many share a command. */
+function nextCheckOf({ changedAt }: Head, time: number): number {
+  const everyMs = [10_000, 1_000].find((ms) => time - changedAt >= 2 * ms) ?? 200;
+  return time - (time % everyMs) + everyMs;
+}
+
+/** Fails an interrupted stream if no writer is to be expected any more. */
+function review(changes: Changes, name: string, head: Head): void {
+  const { rows, time } = changes.context;
+  const work = head.work?.[0];
+  const state = work && stateOfWork(rows, work);
+  if (work !== undefined && state === 'open') head.work = [work, time];
+  else if (state instanceof Uint8Array) changes.mark(name, head, ['fail', state]);
+  else if (graceEndOf(head) <= time) changes.mark(name, head, ['abandoned', errorOf(rows, head)]);
+}
+
 function dueOf({ rows, time }: RowContext, head: Head): Head['due'] {
   const { state, changedAt, bytes, keepBytes = unlimited } = head;
   const oldest = state === 'topic' || bytes >= keepBytes ? rows.first(batches, [head.key])?.[1] : undefined;
   if (oldest !== undefined && isTooLarge(head, bytesIn(oldest))) return [time, 'retention'];
   if (state === 'open') return undefined;
   if (state === 'topic') return oldest && retentionFrom(oldest[0], head, time);
-  if (state === 'interrupted') return [changedAt + (head.writer?.[2] ?? 0), 'timer'];
+  if (state === 'interrupted') return [head.work === undefined ? graceEndOf(head) : nextCheckOf(head, time), 'timer'];
   return retentionFrom(changedAt, head, time);
 }
 
@@ -71,8 +91,7 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
     remove(changes, name, head, maxRemoved);
     return;
   }
-  if (state === 'interrupted' && changedAt + (head.writer?.[2] ?? 0) <= time)
-    changes.mark(name, head, ['abandoned', errorOf(rows, head)]);
+  if (state === 'interrupted') review(changes, name, head);
   for (const [key, batch] of rows.range(batches, [head.key]).take(maxRemoved)) {
     const bytes = bytesIn(batch);
     if (!isTooLarge(head, bytes) && !(state === 'topic' && isOver(batch[0], head, time, isShort))) break;

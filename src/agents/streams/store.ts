@@ -3,7 +3,16 @@ import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { allStreamsTopic, type Batch, type Mark, type Shown, stampOf, topicOf, type Update } from './commands.ts';
+import {
+  allStreamsTopic,
+  type Batch,
+  type Mark,
+  type Shown,
+  stampOf,
+  topicOf,
+  type Update,
+  type Work,
+} from './commands.ts';
 
 export interface Head {
   /** A token. The batches are stored under it, so those of a deleted stream can be removed later. */
@@ -26,6 +35,8 @@ export interface Head {
   token: number;
   /** The last writer, which is one of `owner`. */
   writer?: readonly [epoch: number, writer: number, graceMs: number, agentToken: number | undefined];
+  /** What that writer wrote for, and when this was last found to be open. */
+  work?: readonly [work: Work, openAt: number];
   /** The stamps of the entries `removed` and `last`, if they have one. */
   removedStamp?: number;
   lastStamp?: number;

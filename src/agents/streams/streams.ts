@@ -65,7 +65,10 @@ export interface ReadStreamOptions {
 export interface OpenStreamOptions {
   /** The fencing token of a step or task. Rejects with `STALE_TOKEN` if the stream was opened with a higher one. */
   readonly token?: number | undefined;
-  /** How long an interrupted stream waits for another writer before it fails. Default 60,000. */
+  /**
+   * How long an interrupted stream waits for another writer before it fails. Without it, a stream that a run, task or
+   * alarm has opened waits while that may write again, and fails with it. Any other waits for 60,000.
+   */
   readonly graceMs?: number | undefined;
   /** Interrupts the stream. */
   readonly signal?: AbortSignal | undefined;
@@ -141,7 +144,7 @@ export interface Stream<T = unknown> {
   open(options?: OpenStreamOptions): Promise<StreamWriter<T>>;
   /**
    * Opens the stream, writes all of `source`, and ends it. If `source` throws, this rejects with its error and the stream
-   * fails. With a `token` it is only interrupted, so that readers wait for the retry of the step or task.
+   * fails. With a `token`, or in a step or alarm that is tried again, it is only interrupted, so that readers wait.
    */
   pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void>;
   /**

@@ -15,7 +15,7 @@ import type { StreamWriter } from './streams.ts';
 /** `pipeFrom` waits while this much is not stored. */
 const pipedBytes = 512 * 1024;
 
-/** How long a writer may stay unused after the handler that opened it has thrown. Milliseconds. */
+/** How long a writer may stay unused after the work that opened it is over. Milliseconds. */
 const unusedMs = 30_000;
 
 export interface WriterParts extends Pick<QueueParts<'write'>, 'sender' | 'backlog' | 'part'> {
@@ -39,6 +39,8 @@ export class Writer<T> implements StreamWriter<T> {
   /** One promise serves all the items of a batch. */
   #written: { readonly batch: object; readonly done: Promise<void> } | undefined;
   #unused: Timer | undefined;
+  /** Its source decides when it ends. */
+  #isPiped = false;
 
   constructor(parts: WriterParts) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -59,7 +61,11 @@ export class Writer<T> implements StreamWriter<T> {
   async open(config: Omit<Part<'open'>, 'name' | 'writer'>): Promise<void> {
     const { sender, part, signal } = this.#parts;
     try {
-      const outcome = await sender.send('open', { ...part, ...config });
+      const outcome = await sender.send(
+        'open',
+        { ...part, ...config },
+        Buffer.byteLength(JSON.stringify(config.work ?? '')),
+      );
       if (typeof outcome === 'string') throw refusal(part.name, outcome);
     } catch (error) {
       if (isQuorateError(error, 'UNKNOWN_OUTCOME')) this.abort(error);
@@ -96,15 +102,16 @@ export class Writer<T> implements StreamWriter<T> {
   }
 
   /** Takes no more items, and interrupts the stream behind those that it has taken. */
-  abort(error: unknown): void {
-    if (this.#closing === undefined) ignorePromise(this.#close({ how: 'interrupted', error: stored(error) }));
+  abort(error: unknown, how: Ending['how'] = 'interrupted'): void {
+    if (this.#closing === undefined) ignorePromise(this.#close({ how, error: stored(error) }));
     this.#failed.abort(error);
   }
 
-  /** Call it when the handler has thrown. A later write shows that other code has taken the writer over. */
-  abortUnlessUsed(clock: Clock): void {
-    const error = new Error('The handler that opened the stream threw, and did not end it.');
-    this.#unused = clock.after(unusedMs, () => this.abort(error));
+  /** Call it when the code that opened it is over. A later write shows that other code has taken the writer over. */
+  closeUnlessUsed(clock: Clock, error: unknown, how?: Ending['how'], withinMs = unusedMs): void {
+    if (this.#isPiped || this.#closing !== undefined) return;
+    this.#unused?.cancel();
+    this.#unused = clock.after(withinMs, () => this.abort(error, how));
     void this.left.then(() => this.#unused?.cancel());
   }
 
@@ -116,6 +123,8 @@ export class Writer<T> implements StreamWriter<T> {
 
   /** Writes all of `source`, and ends the stream. An error after which the work `isRetried` only interrupts it. */
   async pipe(source: AsyncIterable<T> | Iterable<T>, isRetried: (error: unknown) => boolean): Promise<void> {
+    this.#isPiped = true;
+    this.#unused?.cancel();
     const copy = async (): Promise<void> => {
       for await (const value of source) {
         const written = this.write(value);

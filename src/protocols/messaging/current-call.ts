@@ -5,6 +5,7 @@ import type { AgentId } from '../../base/value.ts';
 /** What is needed of an `Invocation`. */
 interface Call {
   readonly agent: AgentId;
+  readonly confirmedSender: string | undefined;
   readonly phase: string;
   readonly queue: { readonly isOfKind: boolean; readonly mailbox: { readonly concurrency: number } } | undefined;
   onThrow: Set<() => void> | undefined;

@@ -136,15 +136,13 @@ export class Dispatcher implements RunHost {
   }
 
   async #runDurably(invocation: Invocation, method: string): Promise<void> {
-    const { callerAgent } = invocation;
     invocation.arm();
     try {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
         if (!(await check) || invocation.answered) return;
       }
       this.counters.invocations += 1;
-      const confirmed = invocation.callerAgent === undefined ? callerAgent : undefined;
-      await answerDurably(this.durable as DurableRuns, invocation, method, confirmed);
+      await answerDurably(this.durable as DurableRuns, invocation, method, invocation.confirmedSender);
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
     } finally {
@@ -204,6 +202,7 @@ export class Dispatcher implements RunHost {
     if (callerAgent === undefined) return undefined;
     return this.confirm?.(callerAgent)?.then((isWanted) => {
       // Such a sender is not an agent, and repeats a call that fails.
+      invocation.confirmedSender = callerAgent;
       invocation.callerAgent = undefined;
       invocation.expectsReply = false;
       if (!isWanted) invocation.reply(undefined);

@@ -11,8 +11,6 @@ import { append, chunksOf } from './chunks.ts';
 import { type Ending, idFrom, outdated } from './turns.ts';
 
 export const retention = { keepMs: 60_000 };
-/** Readers learn of a failure from the run, so the stream may wait long for the next writer. */
-const graceMs = 86_400_000;
 
 /** A topic with an empty item for each turn that begins. */
 export const changesName = 'changes';
@@ -43,15 +41,13 @@ export class LiveAnswer {
   }
 
   async #write(stream: Stream<string>, token: number, signal: AbortSignal): Promise<void> {
-    await using writer = await stream.open({ token, graceMs });
+    await using writer = await stream.open({ token });
     for (await this.#news.promise; !signal.aborted; await this.#news.promise) {
       const chunks = this.#waiting;
       [this.#waiting, this.#news] = [[], Promise.withResolvers()];
       await writer.write(JSON.stringify(chunks));
       if (chunks.some(isEnding)) return await writer.end();
     }
-    // A run that moves only interrupts its answer.
-    if (isQuorateError(signal.reason, 'WORKFLOW_FAILED')) await writer.fail(signal.reason);
   }
 }
 

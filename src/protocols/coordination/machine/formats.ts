@@ -54,7 +54,7 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'storage.quota') return room === undefined;
-  if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part);
+  if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part || 'work' in part);
   if (kind.startsWith('schedules.')) return kind !== 'schedules.ring' && recalls === undefined;
   if (kind.startsWith('journal.'))
     return !('agent' in request || 'commits' in request || entries?.some((entry) => 'parks' in entry));

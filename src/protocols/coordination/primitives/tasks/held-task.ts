@@ -141,6 +141,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     });
   }
 
+  get number(): number {
+    return this.#record.number;
+  }
+
   /** Resolves when the task has ended or is lost. */
   get over(): Promise<void> | undefined {
     if (this.#isOver) return undefined;

@@ -34,7 +34,7 @@ import {
   workerArguments,
 } from './arguments.ts';
 import { deletedPart, endedStates, maxNoteBytes, type NewTaskCommand } from './commands.ts';
-import { giveBackMs, workOn } from './held-task.ts';
+import { giveBackMs, type HeldTask, workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
@@ -76,6 +76,7 @@ export class OrderedTasks implements TaskQueues {
 
   constructor(tools: CoordinationTools) {
     this.#tools = tools;
+    heldBy.set(tools.client, this.#held);
   }
 
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions): Tasks<Input, Result> {
@@ -359,3 +360,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     return hasLeft(this.#tools.clock, reported, task.signal);
   }
 }
+
+const heldBy = new WeakMap<CoordinationTools['client'], Held>();
+
+/** Returns the task that this node holds under a token. */
+export const heldTask = ({ client }: CoordinationTools, token: number): HeldTask | undefined =>
+  heldBy
+    .get(client)
+    ?.keys()
+    .find((task) => task.token === token);
