@@ -1,17 +1,18 @@
 /**
  * The calls that alarms have started, by the alarm's name. A call outlasts an alarm that rang once or was replaced, and
- * must still be found when its agent is deleted. Each row goes soon after its task.
+ * must still be found when its agent is deleted. Each row goes soon after its task or run.
  */
 import type { RowCommandContext, RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
 import { numbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import { alarmsQueue, alarmsTopic } from './commands.ts';
+import { forgetFailure, noteFailure, type StartedCall, stateOfCall } from './failed-alarms.ts';
 import { backoffAfter, payerOf, type Schedule } from './store.ts';
 import { stateOfTask } from './targets.ts';
 
-interface AlarmCall extends Pick<Schedule, 'name' | 'owner'> {
-  /** The key of its task. */
-  readonly id: string;
+interface AlarmCall extends StartedCall {
+  /** Its failure is noted, and must not come back after a later call has succeeded. */
+  readonly isNoted?: boolean;
   readonly startedAt: number;
   /** The time of its deadline, whose key is the token. */
   readonly checkAt: number;
@@ -23,6 +24,8 @@ const calls = table<[token: number], AlarmCall>('schedules.call');
 const byName = table<[name: string, token: number]>('schedules.callOf');
 
 const dayMs = 86_400_000;
+/** The failure of a long run is found at most this late. */
+const runCheckMs = 3_600_000;
 /** The most calls that one command withdraws. */
 const maxWithdrawn = 25;
 
@@ -47,18 +50,29 @@ function checkIn(context: RowContext, token: number, call: Omit<AlarmCall, 'chec
 export function checkCall(context: RowContext, token: number): void {
   const call = context.rows.get(calls, [token]);
   if (call === undefined) return;
-  const state = stateOfTask(context.rows, alarmsQueue, call.id);
-  if (state === undefined || state === 'done' || state === 'cancelled') forget(context, token, call);
-  else
-    checkIn(
-      context,
-      token,
-      call,
-      state === 'failed' ? dayMs : backoffAfter(context.time - call.startedAt, 5_000, dayMs),
-    );
+  const state = stateOfCall(context.rows, call);
+  if (state === undefined || state === 'done' || state === 'cancelled') {
+    forget(context, token, call);
+    return;
+  }
+  const isNew = state === 'failed' && context.features.failedAlarms && !call.isNoted && call.phase !== 'last';
+  if (isNew) noteFailure(context, token, call);
+  const pauseMs = backoffAfter(context.time - call.startedAt, 5_000, call.run === undefined ? dayMs : runCheckMs);
+  checkIn(context, token, isNew ? { ...call, isNoted: true } : call, state === 'failed' ? dayMs : pauseMs);
 }
 
-function forget({ rows }: RowContext, token: number, { name }: AlarmCall): void {
+/** Looks at a call soon, however old it is. Returns false if it is gone. */
+export function follow(context: RowContext, token: number, run: string | undefined): boolean {
+  const call = context.rows.get(calls, [token]);
+  if (call === undefined) return false;
+  context.unschedule({ at: call.checkAt, key: token, kind: 'timer' });
+  checkIn(context, token, { ...call, run, startedAt: context.time, isNoted: false }, run === undefined ? 0 : 2_000);
+  return true;
+}
+
+function forget(context: RowContext, token: number, { name }: AlarmCall): void {
+  const { rows } = context;
+  forgetFailure(context, token, name);
   rows.delete(calls, [token]);
   rows.delete(byName, [name, token]);
 }

@@ -3,6 +3,7 @@
  * works on a queue of them only while that has open tasks, so a mesh without such calls sends nothing.
  */
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -15,9 +16,11 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
+import { runIdOf } from '../durable/run-ids.ts';
+import { failureIn } from '../workflows/failures.ts';
 import { alarmsPrefix } from './alarm-names.ts';
-import { accepted, alarmsQueue, callBackoffMs, foundSchedule } from './commands.ts';
-import { senderOfAlarm } from './ringing.ts';
+import { accepted, alarmsQueue, callBackoffMs, failedAnswer, foundSchedule } from './commands.ts';
+import { followCall, senderOfAlarm } from './ringing.ts';
 import { tickOf } from './tick-id.ts';
 
 const callSchema = v.object({
@@ -36,9 +39,11 @@ export interface CallerParts {
   readonly logger: Pick<Logger, 'warn' | 'info'>;
 }
 
-/** The calls that have failed and wait for another attempt, and one of them. */
+/** The calls that have failed, and one of them. */
 export interface FailingCalls {
   readonly count: number;
+  /** How many of them are not tried again. */
+  readonly final: number;
   readonly key: string;
   readonly error: string | undefined;
 }
@@ -61,6 +66,8 @@ export class AgentCaller {
   readonly #alarm: Alarm;
   /** The calls in progress, by the keys of their tasks. */
   readonly #calls = new Map<string, AbortController>();
+  /** Those of them that have failed before. */
+  readonly #retried = new Set<string>();
   #workers = 0;
   /** Calls must not belong to the trace of whoever happened to wake the worker. */
   readonly #context = new OwnContext();
@@ -91,6 +98,7 @@ export class AgentCaller {
       if (this.#queue === alarmsQueue) this.failing = await this.#failing(counts[taskStates.indexOf('waiting')] ?? 0);
       if (taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0)) this.wake();
       else if (news === this.#news) this.#rest();
+      if (this.failing !== undefined) this.#checkIn(checkMs);
     } catch (error) {
       if (this.#isStopped) return;
       if (!isExpected(error)) this.#parts.tools.onError(error, 'looking for scheduled calls');
@@ -128,10 +136,21 @@ export class AgentCaller {
   }
 
   /** A call waits only in the pause after a failure. */
-  async #failing(count: number): Promise<FailingCalls | undefined> {
-    if (count === 0) return undefined;
-    const waiting = this.#parts.coordination.tasks(this.#queue).list({ state: 'waiting', largeValues: false });
-    for await (const { key, error } of waiting) return { count, key, error };
+  async #failing(waiting: number): Promise<FailingCalls | undefined> {
+    const { tools, coordination } = this.#parts;
+    const answer = await tools.client.query({ kind: 'schedules.failed' }).catch(ignoring('WRONG_VERSION'));
+    const failed = answer && parseReply(failedAnswer, accepted(answer));
+    const final = failed?.count ?? 0;
+    const counts = { count: waiting + this.#retried.size + final, final };
+    const queue = coordination.tasks(this.#queue);
+    const [key] = failed === undefined ? this.#retried : [failed.key];
+    if (key !== undefined) {
+      const error = failed?.failure ? failureIn(failed.failure).message : (await queue.get(key))?.error;
+      return { ...counts, key, error };
+    }
+    if (waiting === 0) return undefined;
+    for await (const { key, error } of queue.list({ state: 'waiting', largeValues: false }))
+      return { ...counts, key, error };
     return undefined;
   }
 
@@ -158,20 +177,27 @@ export class AgentCaller {
     const withdrawn = new AbortController();
     const signal = AbortSignal.any([task.signal, withdrawn.signal]);
     this.#calls.set(task.key, withdrawn);
+    if (task.failures > 0) this.#retried.add(task.key);
     const isBusy = this.#calls.size >= this.#workers && this.#workers < maxWorkers;
     if (isBusy && this.#working !== undefined) void this.#context.run(this.#work, this);
     try {
-      await this.#parts.messaging.call(agent, message, {
+      const reply = await this.#parts.messaging.call(agent, message, {
         ...given,
         ...(isAlarm ? { from: senderOfAlarm(task.key) } : { idempotencyKey: task.key }),
         signal,
       });
+      const isRun =
+        isAlarm &&
+        typeof reply === 'string' &&
+        reply === runIdOf(agent, method?.replace(/\.start$/, '') ?? '', senderOfAlarm(task.key));
+      if (isRun) await followCall(this.#parts.tools.client, task.key, reply);
     } catch (error) {
       if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method }, error);
       else if (isQuorateError(error, 'HANDLER_FAILED')) await task.fail(error, { retry: false });
       else throw error;
     } finally {
       if (this.#calls.get(task.key) === withdrawn) this.#calls.delete(task.key);
+      this.#retried.delete(task.key);
       if (isAlarm && task.failures > 0) this.#checkIn(againMs);
     }
     return undefined;
@@ -185,6 +211,8 @@ export class AgentCaller {
     else if (task.failures + 1 === quickAttempts) warn('keeps failing');
     const retry = !isFinal && !(isQuorateError(error, 'HANDLER_FAILED') && (await this.#isOvertaken(task)));
     await task.fail(error, { retry });
+    if (!retry) await followCall(this.#parts.tools.client, task.key);
+    this.#checkIn(againMs);
     if (!retry || task.failures + 1 < quickAttempts) return;
     // A task has a last attempt, and an alarm has none.
     const queue = coordination.tasks(this.#queue);

@@ -112,6 +112,8 @@ export const scheduleCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('schedules.delete'), name, holder, recalls }),
   /** Says that the handler of an alarm's call is about to run. Answered with false if it must not. */
   v.strictObject({ kind: v.literal('schedules.ring'), token: whole() }),
+  /** Says that such a call has failed for good, or goes on as a run. */
+  v.strictObject({ kind: v.literal('schedules.follow'), token: whole(), run: v.optional(anyName) }),
   /** Deletes some of them. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('schedules.deleteAll'), prefix }),
   /** Advances a schedule that is due, and starts its work. `plan` answers the `span` of a `Due`. */
@@ -127,12 +129,17 @@ export const scheduleQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('schedules.list'), prefix, after: v.optional(prefix), stalled: v.boolean() }),
   /** The schedules that have been due for longest. */
   v.strictObject({ kind: v.literal('schedules.due') }),
+  /** Answered with `failedAnswer`. */
+  v.strictObject({ kind: v.literal('schedules.failed') }),
 ]);
 export type ScheduleQuery = v.InferOutput<typeof scheduleQueries>;
 
 // Answers. They are not strict, so that a later release can add fields.
 
 export const setAnswer = v.picklist(['created', 'changed', 'unchanged']);
+/** The alarms that have failed for good, the call of one of them, and the error of its run. */
+export const failedAnswer = v.optional(v.object({ count: whole(), key: v.string(), failure: v.optional(bytes()) }));
+export type FailedAlarms = v.InferOutput<typeof failedAnswer>;
 export const deletedPart = v.object({ deleted: whole(), isLast: v.boolean() });
 
 /** The time after `after`, up to and including `upTo`. Intervals count from `origin`. */

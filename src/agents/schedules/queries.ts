@@ -4,6 +4,7 @@ import type { Value } from '../../base/value.ts';
 import type { RowReader, Table } from '../../protocols/coordination/machine/rows.ts';
 import { behindAlarms, isAlarm } from './alarm-names.ts';
 import type { Due, ScheduleQuery, Shown, ShownTick } from './commands.ts';
+import { failedAlarms } from './failed-alarms.ts';
 import { blockerOf, due, idOf, inputs, type PastTick, type Schedule, schedules, spanOf, stalled } from './store.ts';
 import { stateOfWork } from './targets.ts';
 
@@ -17,6 +18,7 @@ export function answerTo(query: ScheduleQuery, rows: RowReader): Value {
     const schedule = rows.get(schedules, [query.name]);
     return schedule && { ...shown(rows, schedule, Number.POSITIVE_INFINITY), input: rows.get(inputs, [query.name]) };
   }
+  if (query.kind === 'schedules.failed') return failedAlarms(rows);
   if (query.kind === 'schedules.due') {
     return page(rows.range(due, []).map(([, [name, since]]) => asDue(read(name), since))).items;
   }

@@ -21,7 +21,7 @@ import type {
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
 import { holderToken } from '../states/holds.ts';
-import { checkCall, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
+import { checkCall, follow, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import {
   type CommandOf,
@@ -84,6 +84,7 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
 function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (command.kind === 'schedules.deleteAll') return deleteAll(context, command.prefix);
   if (command.kind === 'schedules.ring') return done(ring(context, command.token));
+  if (command.kind === 'schedules.follow') return done(follow(context, command.token, command.run));
   const { name } = command;
   const [agent, token = 0] = ('holder' in command && command.holder) || [];
   if (agent !== undefined && (holderToken(context.rows, agent) ?? 0) > token)

@@ -31,3 +31,10 @@ async function ring(client: CommandClient, token: number): Promise<boolean> {
   const answer = await client.repeat({ kind: 'schedules.ring', token }).catch(ignoring('WRONG_VERSION'));
   return answer === undefined || parseReply(v.boolean(), accepted(answer));
 }
+
+/** Tells the validators that a call has failed for good, or has started a run. */
+export async function followCall(client: CommandClient, key: string, run?: string): Promise<void> {
+  const token = callOfSender(senderOfAlarm(key));
+  if (token !== undefined)
+    await client.repeat({ kind: 'schedules.follow', token, run }).catch(ignoring('WRONG_VERSION'));
+}

@@ -115,8 +115,12 @@ export function* symptoms(
   }
 }
 
-function ofAlarms({ count, key, error }: FailingCalls): Finding {
-  const found = count === 1 ? 'an alarm fails, and is tried again' : `${count} alarms fail, and are tried again`;
+function ofAlarms({ count, final, key, error }: FailingCalls): Finding {
+  const [fail, are] = count === 1 ? ['an alarm fails', 'is'] : [`${count} alarms fail`, 'are'];
+  const found =
+    final === 0 || final === count
+      ? `${fail}, and ${are}${final > 0 ? ' not' : ''} tried again`
+      : `${fail}, ${final} of them for good`;
   return warn('alarms', found, printable(`Mend the cause, or delete the alarm. The last error of ${key}: ${error}`));
 }
 

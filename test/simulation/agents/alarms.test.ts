@@ -1,7 +1,15 @@
 /** Alarms, while their agents sleep, move, die and are deleted. */
 import { expect, it, vi } from 'vitest';
-import type { AgentContext, AlarmOptions, CallContext, Mesh } from '../../../src/index.ts';
+import {
+  type AgentContext,
+  type AlarmOptions,
+  type CallContext,
+  durable,
+  type Mesh,
+  NonRetryableError,
+} from '../../../src/index.ts';
 import { type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
+import { quiet } from '../../mesh/mesh-nodes.ts';
 
 /** Node 0 hosts nothing. */
 async function clocks(options: Partial<SimulationOptions> = {}) {
@@ -138,6 +146,48 @@ it('a handler that throws is called again and shows in health, until its alarm i
   expect([await get().delete('fail'), await stored()]).toEqual([true, []]);
   await mesh.advance(140_000);
   expect([log.length, findings()]).toEqual([8, []]);
+});
+
+it.each([
+  ['refuses', { delayMs: 0 }, 'deleted'],
+  ['refuses', { everyMs: 20_000 }, 'mended'],
+  ['throws', { everyMs: 20_000 }, 'mended'],
+  ['hangs', { delayMs: 0 }, 'deleted'],
+  ['runs', { delayMs: 0 }, 'deleted'],
+  ['runs', { delayMs: 0 }, 'rerun'],
+  ['runs', { everyMs: 20_000 }, 'mended'],
+] as const)('an alarm that %s (%o) stays in health until it is %s', async (method, timing, remedy) => {
+  await using mesh = await simulateMesh({ nodes: [{ logger: quiet }] });
+  const [node] = mesh.nodes;
+  let [isBroken, hasHung] = [true, false];
+  const fail = (Kind: new (text: string) => Error) => {
+    if (isBroken) throw new Kind('confused');
+  };
+  const clock = ({ alarms }: AgentContext) => ({
+    set: () => alarms.set(method, timing),
+    delete: () => alarms.delete(method),
+    refuses: () => fail(NonRetryableError),
+    throws: () => fail(Error),
+    runs: durable(async () => fail(Error)),
+    async hangs() {
+      if (hasHung) return mesh.advance(220_000);
+      hasHung = true;
+      fail(Error);
+    },
+  });
+  const ada = node.agents.define('clock', clock, { idleMs: 5_000, initialState: {}, concurrency: 2 }).get('ada');
+  const findings = () => node.health().findings.filter(({ check }) => check === 'alarms');
+  await ada.set();
+  await mesh.advance(90_000);
+  for (let look = 0; look < 40; look++) {
+    await mesh.advance(3_000);
+    expect(findings()).toMatchObject([{ advice: expect.stringMatching(/clock\/ada#.*confused/) }]);
+  }
+  isBroken = remedy === 'deleted';
+  if (remedy === 'deleted') await ada.delete();
+  if (remedy === 'rerun') await node.workflows.get((await node.workflows.list({ agent: ada.id }))[0]!.id).rerun();
+  await mesh.advance(130_000);
+  expect(findings()).toEqual([]);
 });
 
 it('a call that has used up its attempts is logged, begins again, and stays in health', async () => {

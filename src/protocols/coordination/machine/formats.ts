@@ -31,10 +31,24 @@ export interface Features {
   readonly dropsBlank: boolean;
   /** The replies to a silent client are dropped, so that checkpoints do not keep deleted data. */
   readonly expiresReplies: boolean;
+  /** The alarms that have failed for good are listed. */
+  readonly failedAlarms: boolean;
 }
 
-const inFormat6: Features = { stamps: false, blockers: false, dropsBlank: false, expiresReplies: false };
-const inFormat7: Features = { stamps: true, blockers: true, dropsBlank: true, expiresReplies: true };
+const inFormat6: Features = {
+  stamps: false,
+  blockers: false,
+  dropsBlank: false,
+  expiresReplies: false,
+  failedAlarms: false,
+};
+const inFormat7: Features = {
+  stamps: true,
+  blockers: true,
+  dropsBlank: true,
+  expiresReplies: true,
+  failedAlarms: true,
+};
 
 export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
 
@@ -55,7 +69,8 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'storage.quota') return room === undefined;
   if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part || 'work' in part);
-  if (kind.startsWith('schedules.')) return kind !== 'schedules.ring' && recalls === undefined;
+  if (kind.startsWith('schedules.'))
+    return !['schedules.ring', 'schedules.follow', 'schedules.failed'].includes(kind) && recalls === undefined;
   if (kind.startsWith('journal.'))
     return !('agent' in request || 'commits' in request || entries?.some((entry) => 'parks' in entry));
   if (kind.startsWith('states.'))
