@@ -24,6 +24,10 @@ function define(mesh: Mesh): void {
           await alarms.set('soon', { method: 'ring', delayMs: 10, input: `secret:rung/${id};` });
           await streams.get<string>('answer').pipeFrom([`secret:item/${id};`]);
         },
+        async write([name, text]: readonly [string, string]) {
+          await using doc = await mesh.documents.open(name);
+          doc.getMap().set('text', text);
+        },
       }),
       options,
     );
@@ -34,16 +38,23 @@ interface Keeper {
   keep(text: string): void;
   loaded(): unknown;
   more(id: string): void;
+  write(edit: readonly [name: string, text: string]): void;
 }
 
 /** Stores secrets in all ways, and returns a function that deletes them. */
 async function store(mesh: Mesh): Promise<() => Promise<void>> {
   for (const kind of Object.keys(kinds)) {
     await mesh.agents.get<Keeper>(kind, 'other').keep(`kept:${kind};`);
+    await mesh.agents.get<Keeper>(kind, 'other').write([`${kind}/other`, 'kept']);
     for (const [size, bytes] of Object.entries(sizes)) {
       const agent = mesh.agents.get<Keeper>(kind, size);
       for (const version of [1, 2]) await agent.keep(''.padEnd(bytes, `secret:${kind}/${size}/${version};`));
       await agent.more(`${kind}/${size}`);
+      const name = `${kind}/${size}/draft`;
+      for (const version of [1, 2]) await agent.write([name, ''.padEnd(bytes, `secret:${name}/${version};`)]);
+      // A reader holds a copy too, and leaves one open.
+      const copy = await mesh.documents.open(name);
+      if (size !== 'small') await copy.close();
     }
   }
   await (await mesh.outbox.cast('eventual/small', 'secret:outbox;', { method: 'ring' })).applied();
@@ -61,7 +72,9 @@ async function store(mesh: Mesh): Promise<() => Promise<void>> {
 async function expectStored(nodes: NodesOnDisk): Promise<void> {
   const files = (): string[] =>
     [...new Set(nodes.find(secrets).map((found) => found.replace(/.*\/|-wal/g, '')))].sort();
-  await expect.poll(files, forThread).toEqual(['feeds.log', 'pbft.log', 'rows.db', 'states.db', 'values.db']);
+  await expect
+    .poll(files, forThread)
+    .toEqual(['documents.db', 'feeds.log', 'pbft.log', 'rows.db', 'states.db', 'values.db']);
 }
 
 it('an idle node erases what was deleted, keeps the rest, and then writes nothing', async () => {
@@ -81,8 +94,10 @@ it('an idle node erases what was deleted, keeps the rest, and then writes nothin
   await nodes.world.run(boundMs);
   expect(nodes.writes).toBe(writes);
   define(again);
-  for (const kind of Object.keys(kinds))
+  for (const kind of Object.keys(kinds)) {
     expect(await nodes.run(again.agents.get<Keeper>(kind, 'other').loaded())).toBe(`kept:${kind};`);
+    expect((await nodes.run(again.documents.open(`${kind}/other`))).getMap().get('text')).toBe('kept');
+  }
 });
 
 it('a cluster erases without the lost host of the agents, which erases when it is back', async () => {

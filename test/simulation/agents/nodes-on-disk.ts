@@ -63,7 +63,7 @@ export class NodesOnDisk implements AsyncDisposable {
     const [identity, options] = [this.#identities[index] as Identity, this.#options[index] as ResolvedOptions];
     const path = join(this.#root, String(index));
     fs.mkdirSync(path, { recursive: true });
-    for (const name of ['rows', 'values', 'states']) await this.#openStore(join(path, `${name}.db`));
+    for (const name of ['rows', 'values', 'states', 'documents']) await this.#openStore(join(path, `${name}.db`));
     const store = async (name: string) => this.#stores.get(join(path, `${name}.db`)) as ChunkStore;
     const bootstrap = this.networks.flatMap((other) => (other.listening ? other.addresses() : []));
     const epoch = ++this.#epoch;
@@ -84,6 +84,7 @@ export class NodesOnDisk implements AsyncDisposable {
       },
       journal: await FeedJournal.open({ files, path, mesh: options.mesh, clock, log: fail }),
       openStates: () => store('states'),
+      openDocuments: () => store('documents'),
       verifier: this.#verifier,
       defer: queueMicrotask,
     };
