@@ -15,7 +15,7 @@ import type { OwnedResources } from '../context.ts';
 import { kindOfId } from '../sleep/kinds.ts';
 import { hasQuorum } from '../sleep/waker.ts';
 import { kindKey, specKey } from '../supervision/entries.ts';
-import { appended, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
+import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
 import { idsAbove } from './store.ts';
 
 export interface ArchiveParts {
@@ -38,8 +38,11 @@ export class OrderedDocuments implements DocumentArchive {
   }
 
   readonly resources: OwnedResources = {
-    delete: (id, options) => this.#disown(id, 'agent', options),
-    deleteAll: async (prefix, options) => void (await this.#disown(prefix, 'prefix', options)),
+    delete: (name, options) => this.#inPages({ kind: 'documents.disown', name, scope: 'agent' }, options),
+    deleteAll: async (name, options) => {
+      await this.#inPages({ kind: 'documents.mark', name }, options);
+      await this.#inPages({ kind: 'documents.disown', name, scope: 'prefix' }, options);
+    },
   };
 
   isReachable(): boolean {
@@ -108,12 +111,12 @@ export class OrderedDocuments implements DocumentArchive {
     return unwrap(await this.#parts.client().repeat({ kind, ...write, update }, { need }));
   }
 
-  async #disown(name: string, scope: 'agent' | 'prefix', options: OrderingOptions): Promise<boolean> {
-    if (name.length > maxNameLength) return false;
+  async #inPages(first: CommandOf<'disown' | 'mark'>, options: OrderingOptions): Promise<boolean> {
+    if (first.name.length > maxNameLength) return false;
     let hadAny = false;
     let after: string | undefined;
     do {
-      const command = { kind: 'documents.disown', name, scope, after };
+      const command = { ...first, after };
       // Validators that do not know the command keep no documents.
       const answer = await this.#parts.client().repeat(command, options).catch(ignoring('WRONG_VERSION'));
       const page = answer && parseReply(disowned, unwrap(answer));

@@ -13,6 +13,7 @@ export const documentCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('documents.append'), ...written }),
   v.strictObject({ kind: v.literal('documents.compact'), ...written }),
   v.strictObject({ kind: v.literal('documents.delete'), name }),
+  v.strictObject({ kind: v.literal('documents.mark'), name, after: v.optional(name) }),
   v.strictObject({
     kind: v.literal('documents.disown'),
     name,

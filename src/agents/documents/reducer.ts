@@ -17,7 +17,7 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
-import { deletionMs } from '../states/saves.ts';
+import { deletionMs, exists, pageOfSaves } from '../states/saves.ts';
 import { payerOf } from '../streams/store.ts';
 import {
   type CommandOf,
@@ -29,6 +29,7 @@ import {
 } from './commands.ts';
 import {
   deletedOwners,
+  deletedPrefixes,
   disownedAt,
   floors,
   generationOf,
@@ -49,6 +50,8 @@ const rowBytes = 64;
 const updatesPageBytes = 64 << 10;
 /** The most documents that one command deletes, and the rows that go with each at once. */
 const maxDisowned = 25;
+/** The most agents that one command marks as deleted. */
+const maxMarked = 100;
 /** The most rows that one deadline removes. */
 const maxSweptUpdates = 500;
 
@@ -67,6 +70,7 @@ export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQue
   apply(command: DocumentCommand, context: RowCommandContext): Answer {
     if (command.kind === 'documents.append') return append(command, context);
     if (command.kind === 'documents.compact') return compact(command, context);
+    if (command.kind === 'documents.mark') return markAgents(command, context);
     context.emit(deletionsTopic, command.name);
     return command.kind === 'documents.delete' ? done(erase(command.name, context)) : disown(command, context);
   }
@@ -78,7 +82,7 @@ export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQue
 
   expire({ key }: RowDeadline, context: RowContext): void {
     if (typeof key === 'number') sweep(key, context.rows.get(floors, [key]) ?? 0, maxSweptUpdates, context);
-    else context.rows.delete(deletedOwners, [key.slice(0, key.indexOf(' ')), key.slice(key.indexOf(' ') + 1)]);
+    else context.rows.delete(deletedPrefixes, [key]);
   }
 }
 
@@ -147,22 +151,35 @@ function erase(name: string, context: RowContext): boolean {
 
 /** Deletes some documents of one agent, or of all whose ids have a prefix. */
 function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext): Answer {
-  const { rows, time } = context;
+  const { rows } = context;
   const found = [...namesIn(rows, scope === 'agent' ? `${name}/` : name, after).take(maxDisowned)];
   const doomed = found.filter((one) => scope === 'prefix' || ownersOf(rows, one).some((id) => id === name));
   if (scope === 'agent' && rows.has(heads, [name])) doomed.push(name);
   for (const one of doomed) erase(one, context);
-  const endOf = (at: number): RowDeadline => ({
-    at: Math.floor(at / 1_000) + deletionMs,
-    key: `${scope} ${name}`,
-    kind: 'spare',
-  });
-  const former = rows.get(deletedOwners, [scope, name]);
+  if (scope === 'agent') markAgent(name, context);
+  else markPrefix(name, context);
+  return done({ deleted: doomed.length, next: found[maxDisowned - 1] });
+}
+
+function markAgent(id: string, { rows, time }: RowContext): void {
+  const key = tombstoneOf(id);
+  rows.put(deletedOwners, key, next(rows.get(deletedOwners, key) ?? 0, time), nobody);
+}
+
+function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): Answer {
+  const page = pageOfSaves(context.rows, name, after, maxMarked);
+  for (const [id, saves] of page.found) if (saves.some(exists)) markAgent(id, context);
+  return done({ deleted: 0, next: page.next });
+}
+
+function markPrefix(key: string, context: RowContext): void {
+  const { rows, time } = context;
+  const endOf = (at: number): RowDeadline => ({ at: Math.floor(at / 1_000) + deletionMs, key, kind: 'spare' });
+  const former = rows.get(deletedPrefixes, [key]);
   const generation = next(former ?? 0, time);
   if (former !== undefined) context.unschedule(endOf(former));
-  rows.put(deletedOwners, [scope, name], generation, nobody);
+  rows.put(deletedPrefixes, [key], generation, nobody);
   context.schedule(endOf(generation), nobody);
-  return done({ deleted: doomed.length, next: found[maxDisowned - 1] });
 }
 
 /** Removes up to `count` updates below `floor`. The others follow at a deadline. */

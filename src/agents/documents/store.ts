@@ -23,8 +23,10 @@ export const updates = table<[key: number, position: number], readonly [update: 
 export const floors = table<[key: number], number>('documents.floor');
 /** The generations of deleted documents. They stay for ever, so they do not tell the name. */
 export const tombstones = table<[hash: string], number>('documents.tombstone');
-/** When agents were deleted. It stands for those of their documents that had not reached the validators. */
-export const deletedOwners = table<[scope: string, name: string], number>('documents.owner');
+/** The same for deleted agents. It stands for those of their documents that had not reached the validators. */
+export const deletedOwners = table<[hash: string], number>('documents.owner');
+/** The same for agents that the validators did not know. It expires, or it would void the offline work of later ones. */
+export const deletedPrefixes = table<[prefix: string], number>('documents.prefix');
 
 export const tombstoneOf = (name: string): [string] => [hashOf(new TextEncoder().encode(name)).slice(0, 32)];
 
@@ -45,12 +47,12 @@ export function* ownersOf(rows: RowReader, name: string): Generator<string, unde
 
 /** Returns the time of the last deletion of agents that concerns the name, or 0. */
 export function disownedAt(rows: RowReader, name: string): number {
-  let latest = Math.max(...ownersOf(rows, name).map((id) => rows.get(deletedOwners, ['agent', id]) ?? 0));
+  let latest = Math.max(...ownersOf(rows, name).map((id) => rows.get(deletedOwners, tombstoneOf(id)) ?? 0));
   // Each prefix of the name is the row before it, or a prefix of what the two have in common.
   for (let rest = name; rest !== ''; ) {
-    const before = rows.first(deletedOwners, ['prefix'], { from: ['prefix', rest], reverse: true });
+    const before = rows.first(deletedPrefixes, [], { from: [rest], reverse: true });
     if (before === undefined) break;
-    const [[, prefix], at] = before;
+    const [[prefix], at] = before;
     if (rest.startsWith(prefix)) latest = Math.max(latest, at);
     let common = 0;
     while (common < prefix.length - 1 && prefix[common] === rest[common]) common += 1;

@@ -102,6 +102,30 @@ it('works offline, and hands that in after a restart unless the agent was delete
   expect([await read(a, 'notes/ada'), await read(a, 'notes/bob')]).toEqual(['on and off', '']);
 });
 
+it('keeps out what never reached the validators, from a node that was away for over a day', async () => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [validator, away] = sim.nodes;
+  const names = ['notes/ada/draft', 'notes/bob/draft', 'notes/cy/draft'];
+  await host(validator).get('bob').write('known');
+  host(away);
+  sim.partition([away]);
+  await sim.advance(20_000);
+  for (const name of names) await write(away, name, 'offline');
+  sim.crash(away);
+  sim.heal();
+  await validator.agents.delete('notes/ada');
+  await validator.agents.deleteAll('notes', { prefix: 'b' });
+  // A day without nodes costs no time.
+  sim.crash(validator);
+  await sim.advance(25 * 3_600_000);
+  const again = await sim.restart(validator);
+  await host(again).get('dee').read();
+  await sim.advance(5_000);
+  await sim.restart(away);
+  await sim.advance(35_000);
+  expect(await Promise.all(names.map((name) => read(again, name)))).toEqual(['', '', 'offline']);
+});
+
 it('works while the validators cannot keep documents, and hands them in when they can', async () => {
   await using sim = await simulateMesh({ nodes: 3 });
   const [a, b] = sim.nodes;

@@ -52,7 +52,7 @@ it('keeps what was appended since the last deletion, and lets no older generatio
   fc.assert(property, { seed: 1, numRuns: 50 });
 });
 
-it('leaves one small row of a long document, which keeps its copies out for good', () => {
+it('leaves two small rows of a long document, which keep its copies out for good', () => {
   const { machine, send } = rig();
   const write = { name: 'a/b', generation: 0, after: 0, update: encodeValue('text') };
   for (let count = 0; count < 1_200; count++) send('append', write);
