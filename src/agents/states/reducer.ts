@@ -63,7 +63,7 @@ import {
   type StoredSave,
   savesOf,
 } from './saves.ts';
-import { fencedAfter, fencedAt, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
+import { fencedAfter, fencedAt, hasSeen, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
 
 /** The most conflicting saves of one agent. They fit into one answer. */
 export const maxConflicts = 3;
@@ -154,8 +154,9 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
 /** Stores a save without a token. */
 function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answer {
   const before = savesOf(context.rows, id);
-  if (before.some((other) => (isSameSave(other, save) ? isFenced(other) : replaces(other, save)))) return done();
-  const stay = before.filter((other) => !replaces(save, other));
+  if (before.some((other) => (isSameSave(other, save) ? isFenced(other) : replaces(other, save, context))))
+    return done();
+  const stay = before.filter((other) => !replaces(save, other, context));
   if (stay.length >= maxConflicts || validHoldOf(context.rows, id) !== undefined) return refused('CONFLICT', { id });
   if (save.state === undefined) {
     putSave(id, { ...save, until: context.time + deletionMs }, { before, stay }, context);
@@ -168,8 +169,11 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
 }
 
 /** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
-const replaces = (a: ArchivedSave, b: ArchivedSave): boolean =>
-  a.kind === b.kind ? includes(a, b) : a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
+function replaces(a: ArchivedSave, b: ArchivedSave, { features }: RowCommandContext): boolean {
+  if (a.kind !== b.kind) return a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
+  // The marks of deletions count from the same format on.
+  return features.dropsBlank ? includes(a, b) : hasSeen(a, b);
+}
 
 /** Stores a fenced save. */
 function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: RowCommandContext): Answer {

@@ -9,6 +9,8 @@
  * The fenced saves of an agent form one branch, whichever process makes them: the validators order them. Only its
  * descendants include a fenced save, and it wins against every state that does not descend from it.
  *
+ * `agents.delete` leaves a mark in the lineage, which later states inherit. It voids the saves that did not know of it.
+ *
  * Invariants: a state is later than its ancestors, and outranks them. So the winner of all conflicts is never the
  * ancestor of a loser. A lineage includes everything that its ancestors included. Its size is bounded, at the price
  * that a full one includes all older saves. The validators use `includes` too, so a change to it is a change of format.
@@ -50,6 +52,8 @@ export const maxStateBytes = 16_384;
 const maxSeen = 16;
 /** The branch of fenced saves. Those of processes are below it. */
 export const fencedBranch = 2 ** 32;
+/** The branch under which `seen` has the last deletion. */
+const deletedBranch = fencedBranch + 1;
 
 export const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 export const versionVectorSchema = v.object({
@@ -83,7 +87,24 @@ export const isSameSave = (a: SaveName, b: SaveName): boolean =>
   a.savedAt === b.savedAt && vectorOf(a).branch === vectorOf(b).branch;
 
 /** Returns whether `a` accounts for `b`, so that `b` can be dropped. If neither includes the other, they conflict. */
-export function includes(a: SaveName, b: SaveName): boolean {
+export const includes = (a: SaveName, b: SaveName): boolean => hasSeen(a, b) || voids(a, b);
+
+/** Returns the timestamp of the last deletion that a state is or descends from, or 0. */
+export const deletedAt = ({ lineage }: SaveName): number =>
+  lineage?.seen.find(([branch]) => branch === deletedBranch)?.[1] ?? 0;
+
+const markAt = (savedAt: number): SaveName => ({ savedAt, lineage: { ...emptyVector, branch: deletedBranch } });
+
+export const asDeletion = (saved: Saved): Saved => supersede(saved, markAt(saved.savedAt));
+
+/** Returns whether `a` knows of a deletion that `b` has missed. An agent that was born after it has a later claim. */
+export function voids(a: SaveName, b: SaveName): boolean {
+  const at = deletedAt(a);
+  return vectorOf(b).claim < at && fencedAt(b) <= fencedAt(a) && !hasSeen(b, markAt(at));
+}
+
+/** Returns whether `b` is in the lineage of `a`. */
+export function hasSeen(a: SaveName, b: SaveName): boolean {
   if (b.savedAt === 0 || isSameSave(a, b)) return true;
   if (fencedAt(b) > fencedAt(a)) return false;
   const { seen } = vectorOf(a);

@@ -13,7 +13,7 @@ import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInline } from '../states/inline.ts';
-import { includes, maxStateBytes, type Saved } from '../states/version-vector.ts';
+import { deletedAt, includes, maxStateBytes, type Saved, voids } from '../states/version-vector.ts';
 
 /** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
 export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
@@ -156,6 +156,8 @@ function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
   if (lifeOf(a.spec) !== lifeOf(b.spec)) return lifeOf(a.spec) > lifeOf(b.spec);
   // The node that stopped the agent may have missed later moves.
   if (isOver(a.spec) !== isOver(b.spec)) return isOver(a.spec);
+  // The host may have saved again before it heard of the deletion.
+  if (isOver(a.spec) && deletedAt(a.spec) !== deletedAt(b.spec)) return deletedAt(a.spec) > deletedAt(b.spec);
   const byClaim = claimStamp(a.spec) - claimStamp(b.spec);
   if (byClaim !== 0) return byClaim < 0;
   // All stand-ins for one run have the same claim.
@@ -199,7 +201,7 @@ function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
 /** Returns whether `other` has a state that the current spec must still take into account. */
 export function isSibling(other: Spec, current: Spec): boolean {
   const isDropped = other.ending !== undefined && other.state === undefined && other.stored === undefined;
-  if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
+  if (other.kind !== current.kind || (isDropped && !voids(other, current)) || includes(current, other)) return false;
   // A forged state might not fit into the host's entry.
   return encodeInline(other.state ?? null).length <= maxStateBytes;
 }

@@ -16,7 +16,7 @@ import type { Archive } from '../states/archive.ts';
 import { encodeInline } from '../states/inline.ts';
 import type { Records } from '../states/records.ts';
 import type { SavedStates } from '../states/saved-states.ts';
-import { isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/version-vector.ts';
+import { asDeletion, isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/version-vector.ts';
 import { freshSpec, nextRun, type Spec } from './spec.ts';
 import type { SpecStore } from './spec-store.ts';
 
@@ -137,14 +137,17 @@ export class StateReplicator {
     ];
     const kind = all.findLast(({ state, stored }) => state !== undefined || stored !== undefined)?.kind;
     if (kind === undefined) {
-      // A handler that outlasts its run may be about to make the first save.
-      if (former?.hasWorked === true && !isRecorded)
-        this.#specs.write(id, former, { ...this.#specs.nextSave(id, former, former, undefined), ...unexplained });
+      // A host that is cut off, or a handler that outlasts its run, may be about to make the first save.
+      if (former !== undefined && !isRecorded)
+        this.#specs.write(id, former, {
+          ...asDeletion(this.#specs.nextSave(id, former, former, undefined)),
+          ...unexplained,
+        });
       else if (former?.error !== undefined) this.#specs.write(id, former, unexplained);
       return hadState;
     }
     const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
-    const deletion = this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined);
+    const deletion = asDeletion(this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined));
     this.#specs.write(id, spec, { ...deletion, ...unexplained });
     const isDone = archived === undefined || (await this.#file(id, { ...spec, ...deletion }));
     if (!isDone) throw noQuorum(id, 'It is deleted there as soon as they are back.');

@@ -4,7 +4,7 @@ import type { ArchivedSave } from '../../../src/agents/states/commands.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import { ArchiveReducer, maxConflicts } from '../../../src/agents/states/reducer.ts';
 import { deletionMs } from '../../../src/agents/states/saves.ts';
-import { descend, includes, type Saved } from '../../../src/agents/states/version-vector.ts';
+import { asDeletion, descend, includes, type Saved } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
@@ -13,8 +13,8 @@ const nothing: Saved = { state: undefined, savedAt: 0 };
 const after = (parent: Saved, at: number, isDeletion = false): Saved =>
   descend(parent, isDeletion ? undefined : at, { branch: at, claim: 1 }, at);
 
-function archive() {
-  const machine = new CoordinationMachine([new ArchiveReducer()]);
+function archive(format?: number) {
+  const machine = new CoordinationMachine([new ArchiveReducer()], undefined, { format });
   const read = (bytes: Uint8Array) => (decodePayload(bytes) as unknown as { value: unknown[] }).value[0];
   const ask = (query: object) => read(machine.query(encodePayload(query, 1_000)));
   let seq = 0;
@@ -85,4 +85,17 @@ it('the filter has every id with a state and few others, and is sent only when i
   filter.addAll(bytes as Uint8Array);
   expect(ids.filter((id) => !filter.has(id) || filter.has(`other/${id}`))).toEqual([]);
   expect(subject.filter(version)).toEqual({ version });
+});
+
+it.each([
+  [6, [2, 3]],
+  [7, [2]],
+])('in format %i, a deletion and a save that missed it leave %j in either order', (format, kept) => {
+  const old = after(nothing, 1);
+  const saves = [asDeletion(after(old, 2, true)), after(old, 3)];
+  for (const order of [saves, saves.toReversed()]) {
+    const subject = archive(format);
+    for (const save of order) subject.save(save);
+    expect(subject.kept()).toEqual(kept);
+  }
 });

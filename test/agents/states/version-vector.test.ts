@@ -1,6 +1,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/states/version-vector.ts';
+import {
+  asDeletion,
+  descend,
+  includes,
+  ranked,
+  type Saved,
+  supersede,
+} from '../../../src/agents/states/version-vector.ts';
 import { readSpec } from '../../../src/agents/supervision/entries.ts';
 import { isSibling, type Spec } from '../../../src/agents/supervision/spec.ts';
 import type { Value } from '../../../src/base/value.ts';
@@ -66,4 +73,23 @@ it('rejects a lineage that is too long or too far ahead, and ignores a state tha
   expect(read({ lineage: seen(17, 100) }, 100)).toBeUndefined();
   expect(read({ lineage: seen(1, 101) }, 100)).toBeUndefined();
   expect(isSibling(read({ savedAt: 1, state: 'x'.repeat(20_000) }) as Spec, read({}) as Spec)).toBe(false);
+});
+
+it('a deletion voids the saves that missed it, but not its descendants or an agent that was born later', () => {
+  const old = save(nothing, 1, 10);
+  const deletion = asDeletion(save(old, 2, 20));
+  const late = save(old, 1, 30);
+  const unrelated = descend(nothing, 3, { branch: 3, claim: 25 }, 30);
+  expect([includes(deletion, late), includes(late, deletion), includes(deletion, unrelated)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+  expect(includes(save(deletion, 4, 40), late)).toBe(true);
+  // A descendant is safe also once its mark has been pruned.
+  let heir = deletion;
+  for (let branch = 4; branch < 40; branch++) {
+    heir = save(heir, branch, 40);
+    expect(includes(deletion, heir)).toBe(false);
+  }
 });
