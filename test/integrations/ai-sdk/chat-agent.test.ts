@@ -59,6 +59,7 @@ async function setUp(nodes = 1, options?: ChatAgentOptions) {
         const tools = {
           book: tool({ inputSchema, execute: (input) => world.booked.push({ key, ...input }) }),
           look: tool({ inputSchema, execute: () => 'seen' }),
+          count: tool({ inputSchema, execute: () => ({ id: 1n }) }),
           hang: tool({ inputSchema, execute: () => new Promise<string>(() => {}) }),
           fail: tool({ inputSchema, execute: (): string => JSON.parse('secret') }),
           locate: tool({ inputSchema, outputSchema: jsonSchema<string>({}) }),
@@ -119,6 +120,12 @@ describe('the history of a chatAgent', () => {
       'Re: two',
     ]);
     for (const key of ['bob', 'ad', 'ada/turn']) expect(await t.chats().messages(key)).toEqual([]);
+  });
+
+  it('keeps a turn whose tool returns what JSON lacks', async () => {
+    await using t = await setUp();
+    await t.page.sendMessage({ text: 'use count' });
+    expect(await t.stored()).toEqual(['use count', expect.stringContaining('Wait.[output-available]')]);
   });
 
   it('refuses bad requests, and starts no turn', async () => {

@@ -52,9 +52,9 @@ export async function answer(parts: AnswerParts): Promise<{ message: UIMessage; 
       if (chunk.type === 'abort')
         ending ??= { type: 'error', errorText: explain(new DOMException(chunk.reason, 'TimeoutError')) };
       else if (isEnding(chunk)) ending ??= chunk;
-      else if (chunk.type !== 'start') add(steady(chunk));
+      else if (chunk.type !== 'start') add(asJson(steady(chunk)));
       if ((chunk.type === 'start' || chunk.type === 'finish') && chunk.messageMetadata !== undefined) {
-        add({ type: 'message-metadata', messageMetadata: chunk.messageMetadata });
+        add(asJson({ type: 'message-metadata', messageMetadata: chunk.messageMetadata }));
       }
     }
     if (ending === undefined) throw new Error('The stream of the answer ended before its finish.');
@@ -70,6 +70,10 @@ export async function answer(parts: AnswerParts): Promise<{ message: UIMessage; 
   else if (ending.errorText === stoppedText) ending = { type: 'finish', finishReason: 'interrupted' };
   return { message, ending };
 }
+
+/** A tool may return what JSON lacks. That must not fail later, when the turn is stored or sent. */
+const asJson = (chunk: UIMessageChunk): UIMessageChunk =>
+  JSON.parse(JSON.stringify(chunk, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value)));
 
 async function loop(
   { flow, earlier, before }: AnswerParts,
