@@ -40,6 +40,13 @@ export function taskOfCall(rows: RowReader, token: number): number | undefined {
   return call && rows.get(numbers, [alarmsQueue, call.id]);
 }
 
+/** Returns whether the latest call of an alarm goes on as a durable call. */
+export function hasOpenRun(rows: RowReader, name: string): boolean {
+  const [key] = rows.first(byName, [name], { reverse: true }) ?? [];
+  const call = key && rows.get(calls, [key[1]]);
+  return call?.run !== undefined && stateOfCall(rows, call) === 'running';
+}
+
 function checkIn(context: RowContext, token: number, call: Omit<AlarmCall, 'checkAt'>, ms: number): void {
   const checkAt = context.time + ms;
   context.rows.put(calls, [token], { ...call, checkAt }, payerOf(call));

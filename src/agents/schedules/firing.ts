@@ -1,7 +1,7 @@
 /** What becomes of ticks: they are missed, skipped, queued or started. It only compares times that a node computed. */
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type { RowCommandContext } from '../../protocols/coordination/machine/row-reducer.ts';
-import { noteCall } from './alarm-calls.ts';
+import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
@@ -30,7 +30,8 @@ export function fire(context: RowCommandContext, schedule: Schedule, span?: Span
   const { overlap } = schedule.definition;
   if (overlap !== 'allow') schedule.open = openWork(context.rows, schedule);
   const ticks = plan === undefined ? [] : advance(schedule, plan, context.time);
-  for (const tick of ticks) admit(schedule, tick);
+  const isBusy = schedule.open.length > 0 || hasOpenRun(context.rows, schedule.name);
+  for (const tick of ticks) admit(schedule, tick, isBusy);
   if (plan !== undefined && schedule.former.shift() !== undefined) restart(schedule);
   schedule.problem = undefined;
   if (overlap === 'cancel' && ticks.length > 0) {
@@ -71,9 +72,9 @@ function advance(schedule: Schedule, plan: Plan, time: number): number[] {
   return ticks.filter(starts);
 }
 
-function admit(schedule: Schedule, tick: number): void {
-  const { queued, open, definition } = schedule;
-  if (definition.overlap === 'skip' && queued.length + open.length > 0) {
+function admit(schedule: Schedule, tick: number, isBusy: boolean): void {
+  const { queued, definition } = schedule;
+  if (definition.overlap === 'skip' && (isBusy || queued.length > 0)) {
     drop(schedule, tick, 'skipped');
     return;
   }
