@@ -35,6 +35,7 @@ export function keyedRef<Api>(
       ? deliver(message, options)
       : supervised.startAndSend(kind, id, message, options, deliver);
   const caller: CallerParts = {
+    messaging,
     workflows,
     tools: workflows.worker.tools,
     agent: id,

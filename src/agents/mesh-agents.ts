@@ -125,6 +125,7 @@ export class MeshAgents implements Agents {
     this.#runs = new MeshWorkflows(parts.workflows.worker.tools);
     const durable = new DurableHost(this.#runs);
     parts.messaging.dispatcher.durable = durable;
+    parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;
     this.#supervisor = new Supervisor({
       ...parts,
       durable,
@@ -180,9 +181,6 @@ export class MeshAgents implements Agents {
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
     const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
     const hosted: HostedKind = sleeping ?? { config, factory: make };
-    if (config.concurrency === 1 || config.initialState !== undefined) {
-      this.#parts.messaging.watchCall ??= new CallCycles({ ...this.#parts, workflows: this.#runs }).watch;
-    }
     const former = this.#kinds.get(kind);
     this.#supervisor.define(hosted);
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));

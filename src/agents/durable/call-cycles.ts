@@ -1,23 +1,28 @@
 /**
- * Finds calls that wait for each other. A *lane* does one thing at a time: the durable calls of an agent, or its mailbox
- * with `concurrency: 1`. When a call from a lane lasts, its node follows the calls from lane to lane.
+ * Finds calls that wait for each other. A *lane* does one thing at a time: the durable calls of an agent, its mailbox
+ * with `concurrency: 1`, or else one running handler, which is known by the key of its message. When a call from a lane
+ * lasts, its node follows the calls from lane to lane. A child workflow calls from the durable lane of its agent.
  *
  * A cycle counts if two searches find the very same calls, since all of them were then open at once. Its newest call
- * from a durable method fails. A cycle of plain handlers is only logged, because one of them may not await its call.
+ * from a durable lane fails. A cycle of plain handlers is only logged, because one of them may not await its call.
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { CallOptions } from '../../protocols/messaging/call-options.ts';
+import { parseReply } from '../../protocols/coordination/client/answers.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import { newId } from '../../protocols/coordination/client/tools.ts';
 import { currentCall } from '../../protocols/messaging/current-call.ts';
-import { startSuffix } from '../../protocols/messaging/durable-calls.ts';
+import { isBindingKey, offeredKey, startSuffix } from '../../protocols/messaging/durable-calls.ts';
 import type { CallWatch, LocalMessaging } from '../../protocols/messaging/local.ts';
 import { durableCodeOf, findMethod } from '../../protocols/messaging/methods.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { drafts } from '../memory.ts';
+import { runsAgentSchema } from '../workflows/journal/commands.ts';
 import type { MeshWorkflows } from '../workflows/mesh-workflows.ts';
+import { inRun } from '../workflows/tenure.ts';
 import { runIdOf } from './run-ids.ts';
 
 interface Parts {
@@ -31,10 +36,41 @@ const firstSearchMs = 200;
 const longestPauseMs = 5_000;
 const maxAsked = 64;
 
-const target = v.object({ agent: v.string(), method: v.string() });
-const edges = v.array(v.object({ ...target.entries, id: v.string(), at: v.number(), isDurable: v.boolean() }));
-/** An open call. `isDurable` says from which lane it comes. */
-type Edge = v.InferOutput<typeof edges>[number];
+const target = v.object({ agent: v.string(), method: v.string(), key: v.optional(v.string()) });
+const edge = v.object({ ...target.entries, id: v.string(), at: v.number(), isDurable: v.boolean() });
+const blocking = v.object({ lane: v.string(), edges: v.array(edge) });
+/** An open call. `isDurable` says from which kind of lane it comes. */
+type Edge = v.InferOutput<typeof edge>;
+
+interface Caller {
+  readonly lane: string;
+  readonly isDurable: boolean;
+  /** Whether it still occupies the lane. */
+  readonly holds: () => boolean;
+  /** The workflow whose step it is. */
+  readonly run?: string;
+  /** It keeps nobody waiting but its own caller, so a cycle is searched from elsewhere. */
+  readonly isLink?: boolean;
+  /** A durable call may wait for it, so its calls get keys by which a search can follow them. */
+  readonly offersKeys?: boolean;
+}
+
+const durableLane = (agent: AgentId): string => `durable calls of ${agent}`;
+const mailboxLane = (agent: AgentId): string => `agent ${agent}`;
+const handlerLane = (agent: AgentId, key: string | undefined): string => `handler ${key} of ${agent}`;
+
+function currentCaller(): Caller | undefined {
+  const [call, draft, run] = [currentCall(), drafts.getStore(), inRun.getStore()?.tenure.run.id];
+  if (draft?.memory.record)
+    return { lane: durableLane(draft.memory.record.id), isDurable: true, holds: draft.isRunning, offersKeys: true };
+  if (call === undefined)
+    return run === undefined ? undefined : { lane: `workflow run '${run}'`, isDurable: true, holds: () => true, run };
+  const isLink = call.queue?.mailbox.concurrency !== 1;
+  if (isLink && call.idempotencyKey === undefined) return undefined;
+  const lane = isLink ? handlerLane(call.agent, call.idempotencyKey) : mailboxLane(call.agent);
+  const offersKeys = call.idempotencyKey !== undefined && !isBindingKey(call.idempotencyKey);
+  return { lane, isDurable: false, holds: () => call.phase === 'running', isLink, offersKeys };
+}
 
 const idsOf = (cycle: readonly Edge[] | undefined): string | undefined => cycle?.map(({ id }) => id).join();
 const byBlame = (a: Edge, b: Edge): number =>
@@ -42,8 +78,8 @@ const byBlame = (a: Edge, b: Edge): number =>
 
 export class CallCycles {
   readonly #parts: Parts;
-  /** By calling agent. Each with whether its caller still occupies the lane. */
-  readonly #open = new Map<AgentId, Map<Edge, () => boolean>>();
+  /** By lane. Each with whether its caller still occupies the lane. */
+  readonly #open = new Map<string, Map<Edge, () => boolean>>();
   #count = 0;
 
   constructor(parts: Parts) {
@@ -52,69 +88,87 @@ export class CallCycles {
   }
 
   readonly watch: CallWatch = (agent, options, send) => {
-    const [call, draft] = [currentCall(), drafts.getStore()];
-    const from = draft?.memory.record?.id ?? (call?.queue?.mailbox.concurrency === 1 ? call.agent : undefined);
-    if (from === undefined || `${options?.method}`.endsWith(startSuffix)) return send(options);
-    const { clock, self, onError } = this.#parts.workflows.worker.tools;
+    const caller = currentCaller();
+    if (caller === undefined || `${options?.method}`.endsWith(startSuffix)) return send(options);
+    const { lane, isDurable, holds, run, isLink } = caller;
+    const { tools } = this.#parts.workflows.worker;
+    const { clock, self, onError } = tools;
     const id = `${self} ${`${++this.#count}`.padStart(16)}`;
-    const edge = { id, agent, method: options?.method ?? '', at: clock.wallNow(), isDurable: draft !== undefined };
-    const open = this.#open.get(from) ?? new Map<Edge, () => boolean>();
-    const broken = draft && new AbortController();
-    const sending = send(broken ? { ...options, signal: firstOf(broken.signal, options?.signal) } : options);
-    this.#open.set(from, open.set(edge, draft?.isRunning ?? (() => call?.phase === 'running')));
+    const { method = '', idempotencyKey: key = caller.offersKeys ? offeredKey(newId(tools)) : undefined } =
+      options ?? {};
+    const edge = { id, agent, method, key, at: clock.wallNow(), isDurable };
+    const open = this.#open.get(lane) ?? new Map<Edge, () => boolean>();
+    const broken = isDurable ? new AbortController() : undefined;
+    const keyed = key === undefined ? options : { ...options, idempotencyKey: key };
+    const sending = send(broken ? { ...keyed, signal: firstOf(broken.signal, options?.signal) } : keyed);
+    this.#open.set(lane, open.set(edge, holds));
+    let cycle: Edge[] | undefined;
     const search = async (pauseMs: number): Promise<void> => {
-      const cycle = await this.#confirmedCycle(edge);
+      const heldUp = run === undefined ? undefined : await this.#laneHeldUpBy(run);
+      if (run !== undefined && heldUp === undefined) return;
+      cycle = await this.#confirmedCycle(edge, heldUp);
       if (!open.has(edge)) return;
       if (cycle === undefined) timer = searchAfter(Math.min(longestPauseMs, 2 * pauseMs));
-      else if (broken === undefined) onError(errorOf(cycle), `agent ${from}`);
+      else if (broken === undefined) onError(errorOf(cycle), lane);
       else broken.abort(errorOf(cycle));
     };
     const searchAfter = (ms: number) =>
-      clock.after(ms, () => void search(ms).catch(reportUnless(onError, `agent ${from}`, 'STOPPED')));
-    let timer = searchAfter(firstSearchMs);
+      clock.after(ms, () => void search(ms).catch(reportUnless(onError, lane, isExpected)));
+    let timer = isLink ? undefined : searchAfter(firstSearchMs);
     return sending
       .catch((error: unknown) =>
-        broken?.signal.aborted ? this.#fail(edge, options, broken.signal) : Promise.reject(error),
+        broken?.signal.aborted ? this.#fail(cycle ?? [], broken.signal) : Promise.reject(error),
       )
       .finally(() => {
-        timer.cancel();
+        timer?.cancel();
         open.delete(edge);
-        if (open.size === 0) this.#open.delete(from);
+        if (open.size === 0) this.#open.delete(lane);
       });
   };
 
   /** A stored call would otherwise run as soon as its caller has failed, and could begin the cycle again. */
-  async #fail({ agent, method }: Edge, options: CallOptions | undefined, { reason }: AbortSignal): Promise<never> {
-    const key = options?.idempotencyKey;
+  async #fail(cycle: readonly Edge[], { reason }: AbortSignal): Promise<never> {
+    // Plain handlers may lie between.
+    const { agent, method, key } = cycle.find((_, at) => cycle[at + 1]?.isDurable !== false) as Edge;
     const run = key === undefined ? undefined : this.#parts.workflows.get(runIdOf(agent, method, key));
     await run?.cancel().catch(ignoring('NOT_FOUND', 'NOT_PERMITTED'));
     throw reason;
   }
 
   /** Returns the open calls of the lane that a call of this method needs. */
-  #blocking({ agent, method }: v.InferOutput<typeof target>): Edge[] {
+  #blocking({ agent, method, key }: v.InferOutput<typeof target>): v.InferOutput<typeof blocking> {
     const handler = this.#parts.registry.handlers.get(agent);
-    const isDurable = durableCodeOf(handler && findMethod(handler, method)) !== undefined;
-    const open = [...(this.#open.get(agent) ?? [])];
-    return open.flatMap(([edge, holds]) => (edge.isDurable === isDurable && holds() ? [edge] : [])).slice(0, maxAsked);
+    const plain = this.#open.has(mailboxLane(agent)) ? mailboxLane(agent) : handlerLane(agent, key);
+    const lane = durableCodeOf(handler && findMethod(handler, method)) ? durableLane(agent) : plain;
+    const open = [...(this.#open.get(lane) ?? [])];
+    return { lane, edges: open.flatMap(([edge, holds]) => (holds() ? [edge] : [])).slice(0, maxAsked) };
   }
 
-  async #confirmedCycle(edge: Edge): Promise<Edge[] | undefined> {
-    const cycle = await this.#cycleOf(edge);
-    if (cycle?.toSorted(byBlame)[0] !== edge) return undefined;
-    return idsOf(cycle) === idsOf(await this.#cycleOf(edge)) ? cycle : undefined;
+  async #laneHeldUpBy(id: string): Promise<string | undefined> {
+    const answer = await this.#parts.workflows.worker.tools.client.query({ kind: 'journal.agent', id });
+    const found = answer.ok ? parseReply(runsAgentSchema, answer.value) : undefined;
+    return found?.holdsUp && found.agent !== undefined ? durableLane(found.agent) : undefined;
   }
 
-  async #cycleOf(first: Edge): Promise<Edge[] | undefined> {
+  /** `heldUp` is the lane of a child workflow. Its agent's host does not know of the call, so no other search finds it. */
+  async #confirmedCycle(edge: Edge, heldUp: string | undefined): Promise<Edge[] | undefined> {
+    const cycle = await this.#cycleOf(edge, heldUp);
+    if (cycle === undefined || (heldUp === undefined && cycle.toSorted(byBlame)[0] !== edge)) return undefined;
+    return idsOf(cycle) === idsOf(await this.#cycleOf(edge, heldUp)) ? cycle : undefined;
+  }
+
+  async #cycleOf(first: Edge, heldUp: string | undefined): Promise<Edge[] | undefined> {
     const { registry, messaging } = this.#parts;
     const paths = new Map([[first.id, [first]]]);
     for (const path of paths.values().take(maxAsked)) {
-      const { agent, method } = path.at(-1) as Edge;
+      const { agent, method, key } = path.at(-1) as Edge;
       const node = registry.lookup(agent)?.node;
-      const asking = node && messaging.callAt(node, serviceId, { agent, method }, { timeoutMs: longestPauseMs });
+      const asking = node && messaging.callAt(node, serviceId, { agent, method, key }, { timeoutMs: longestPauseMs });
       // A node that does not answer is asked again in the next search.
       const answer = await asking?.catch(ignoring(isQuorateError));
-      for (const next of v.is(edges, answer) ? answer : []) {
+      if (!v.is(blocking, answer)) continue;
+      if (answer.lane === heldUp) return path;
+      for (const next of answer.edges) {
         if (next.id === first.id) return path;
         if (!paths.has(next.id)) paths.set(next.id, [...path, next]);
       }

@@ -1,15 +1,17 @@
 /** The caller's side of durable methods. A start with a key is safe to repeat, so it outlasts the loss of a host. */
+
 import * as v from 'valibot';
 import { checkCall, checked, text } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
 import { offeredKey, startSuffix } from '../../protocols/messaging/durable-calls.ts';
 import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { WorkflowRun, Workflows } from '../workflows/workflows.ts';
 import type { DurableCalls } from './durable.ts';
 import { runIdOf } from './run-ids.ts';
@@ -17,6 +19,7 @@ import { runIdOf } from './run-ids.ts';
 export interface CallerParts {
   readonly tools: CoordinationTools;
   readonly workflows: Pick<Workflows, 'get'>;
+  readonly messaging: Pick<LocalMessaging, 'watchCall'>;
   readonly agent: AgentId;
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
   readonly defaultTimeoutMs: () => number;
@@ -30,8 +33,18 @@ const isHostLost = (error: unknown): boolean =>
   isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
 
 export function durableCalls(parts: CallerParts, method: string): DurableCalls<unknown, unknown> {
-  const attach = (idempotencyKey: string): WorkflowRun<never> =>
-    parts.workflows.get(runIdOf(parts.agent, method, checked(keyArgument, { idempotencyKey }).idempotencyKey));
+  const attach = (idempotencyKey: string): WorkflowRun<never> => {
+    checked(keyArgument, { idempotencyKey });
+    const run = parts.workflows.get<never>(runIdOf(parts.agent, method, idempotencyKey));
+    // Waiting for the result can close a cycle, like a call.
+    const result: typeof run.result = async (options) => {
+      const { signal } = checkCall('result', orderingArguments, options);
+      const call = { method, idempotencyKey, ...(signal && { signal }) };
+      const wait = (watched?: CallOptions): Promise<never> => run.result({ ...options, signal: watched?.signal });
+      return parts.messaging.watchCall?.(parts.agent, call, wait) ?? wait(call);
+    };
+    return { ...run, result };
+  };
   return {
     attach,
     async start(message, options) {

@@ -6,6 +6,7 @@ import type { AgentId } from '../../base/value.ts';
 interface Call {
   readonly agent: AgentId;
   readonly confirmedSender: string | undefined;
+  readonly idempotencyKey: string | undefined;
   readonly phase: string;
   readonly queue: { readonly isOfKind: boolean; readonly mailbox: { readonly concurrency: number } } | undefined;
   onThrow: Set<() => void> | undefined;

@@ -27,3 +27,31 @@ it('a cycle of durable calls fails and is named, a plain one is logged, and a sl
   await expect(a?.plain(['b', 'a'])).rejects.toThrow('No answer');
   expect(logged).toEqual([expect.stringContaining('cycle: b/1 → a/1.plain → b/1.plain')]);
 });
+
+it.each([
+  ['result', 'a/1 → a/1.end'],
+  ['plain', 'a/1 → a/2.relay → a/1.end'],
+  ['child', 'a/1 → a/1.end'],
+])('a cycle through a %s fails, and the same way to another agent does not', async (way, cycle) => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [mesh, worker] = sim.nodes;
+  const get = (key: string, on = mesh) => on.agents.get('a', key) as unknown as ReturnType<typeof ends.get>;
+  const methods = {
+    end: durable((flow) => flow.sleep(3_000).then(() => 'ended')),
+    relay: (key: string): Promise<string> => get(key).end(),
+    ask: durable((flow, key: string): Promise<string> => {
+      if (way === 'child') return flow.child('relay', key);
+      return flow.step(way, async () =>
+        way === 'plain' ? get('2').relay(key) : (await get(key).end.start()).result(),
+      );
+    }),
+  };
+  const ends = mesh.agents.define('a', () => methods, { idleMs: 9_000, concurrency: 8, initialState: {} });
+  worker.workflows.define('relay', (flow, key: string) => flow.step('call', () => get(key, worker).end()));
+  await sim.advance(2_000);
+  expect(await get('1').ask('3')).toBe('ended');
+  const began = sim.now;
+  await expect(get('1').ask('1')).rejects.toThrow(`cycle: ${cycle}.`);
+  expect(sim.now - began).toBeLessThan(1_000);
+  expect(await mesh.workflows.list({ open: true })).toEqual([]);
+});
