@@ -171,8 +171,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
 /** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
 function replaces(a: ArchivedSave, b: ArchivedSave, { features }: RowCommandContext): boolean {
   if (a.kind !== b.kind) return a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
-  // The marks of deletions count from the same format on.
-  return features.dropsBlank ? includes(a, b) : hasSeen(a, b);
+  return features.deletionMarks ? includes(a, b) : hasSeen(a, b);
 }
 
 /** Stores a fenced save. */

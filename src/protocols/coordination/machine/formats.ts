@@ -29,6 +29,8 @@ export interface Features {
   readonly blockers: boolean;
   /** An agent that falls asleep and has kept nothing leaves no record. */
   readonly dropsBlank: boolean;
+  /** The deletion of an agent voids the saves that did not know of it. */
+  readonly deletionMarks: boolean;
   /** The replies to a silent client are dropped, so that checkpoints do not keep deleted data. */
   readonly expiresReplies: boolean;
   /** The alarms that have failed for good are listed. */
@@ -39,6 +41,7 @@ const inFormat6: Features = {
   stamps: false,
   blockers: false,
   dropsBlank: false,
+  deletionMarks: false,
   expiresReplies: false,
   failedAlarms: false,
 };
@@ -46,6 +49,7 @@ const inFormat7: Features = {
   stamps: true,
   blockers: true,
   dropsBlank: true,
+  deletionMarks: true,
   expiresReplies: true,
   failedAlarms: true,
 };
