@@ -89,7 +89,7 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   readonly initialState?: State;
   /** Raise it when the shape of the state changes. A host with a lower one does not run an agent that has saved since. Default 1. */
   readonly stateVersion?: number;
-  /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Default: no change. */
+  /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Needed from version 2 on. */
   readonly migrate?: (state: never, from: number) => NoInfer<State>;
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;

@@ -111,6 +111,8 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
   const numbers = [count !== undefined, perZone !== undefined, onEveryNode === true].filter(Boolean);
   const problems: Problems = { ...metadataProblems(metadataOf(given)) };
   if (numbers.length > 1) problems['count'] = 'cannot be given with perZone or onEveryNode: choose one of them';
+  if (given['migrate'] === undefined && Number(given['stateVersion']) > 1)
+    problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };

@@ -30,6 +30,8 @@ export interface Draft {
   readonly step: () => object | undefined;
   readonly isRunning: () => boolean;
   readonly lists: ListChanges;
+  /** How often code outside of steps has asked for the state. */
+  uses: number;
   /** Copied when it is first used. */
   state?: object;
   isOver?: boolean;
@@ -164,6 +166,7 @@ export class Memory {
     if (draft === undefined) return this.#state as object;
     const step = draft.step();
     if (step === undefined) {
+      draft.uses += 1;
       draft.state ??= copyPayload(this.#state) as object;
       return draft.state;
     }
@@ -188,7 +191,7 @@ export class Memory {
 
   #checked(state: unknown): object {
     if (isPlainObject(state)) return state;
-    const text = `The state of agent '${this.#id}' must be a plain object, like the initialState of its kind. Convert a stored one with stateVersion and migrate.`;
+    const text = `The state of agent '${this.#id}' must be a plain object, like the initialState of its kind. Pass one to save(state), or convert a stored one with stateVersion and migrate.`;
     throw new QuorateError('UNSUPPORTED_VALUE', text, { agent: this.#id });
   }
 

@@ -1,4 +1,5 @@
 /** The durable calls of one instance of an agent: it stores them in order, and executes the one whose turn it is. */
+
 import { whenSettled } from '../../base/catching.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
@@ -17,6 +18,7 @@ import { notOwner } from '../workflows/failures.ts';
 import { accepted } from '../workflows/journal/refusals.ts';
 import type { Assignment, OwnedRuns } from '../workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../workflows/workflow-worker.ts';
+import { withCheckedSteps } from './checked-steps.ts';
 
 export interface RunnerParts {
   readonly worker: WorkflowWorker;
@@ -94,6 +96,7 @@ export class AgentRunner {
     }
     if (!answer.ok && answer.code === 'STALE_TOKEN') throw rejected(agent, 'agent-gone');
     const claimed = accepted(answer, {
+      NOT_FOUND: () => `Agent '${agent}' was deleted, and with it run '${id}'. A new call needs a new key.`,
       ALREADY_EXISTS: () => `The idempotency key of run '${id}' was used with another message. Use a new key.`,
     });
     owned.adopt({ id, workflow, input, trace, agent: [agent, hold] }, claimed);
@@ -113,6 +116,7 @@ export class AgentRunner {
     const draft: Draft = {
       memory,
       lists: new Map(),
+      uses: 0,
       step: () => execution.currentStep,
       isRunning: () => !execution.isOver,
     };
@@ -130,7 +134,7 @@ export class AgentRunner {
         // The validators assign this run before the answer to the previous one's end is here.
         await record.saving;
         await memory.storeVersion();
-        return code.call(handler, flow, input);
+        return code.call(handler, withCheckedSteps(flow, draft, execution), input);
       },
       beforeEnd: () => {
         commit = memory.prepare(draft);

@@ -65,7 +65,6 @@ const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
 const endsWell = (entry: Written): boolean =>
   entry.kind === 'continued' || (entry.kind === 'ended' && entry.name === 'done');
-const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || !isSmall(entry);
 
 const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
 const refusalsOf = (id: string): ErrorMessages => ({
@@ -220,6 +219,9 @@ export class OwnJournal {
 
   /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
   #givesUp(error: QuorateError, refusals: number): boolean {
+    // The end of a durable call carries its agent's state.
+    const needsRoom = (entry: Written): boolean =>
+      !alwaysFits(entry) || !isSmall(entry) || (this.#parts.sendEnd !== undefined && endsWell(entry));
     const first = this.#queue.find(needsRoom);
     const rest = this.#queue.filter((entry) => !needsRoom(entry));
     const isEnding = rest.some((entry) => !isNote(entry)) || this.#parts.isUndoing();

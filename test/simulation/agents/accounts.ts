@@ -10,11 +10,21 @@ export interface Order {
   fails?: boolean;
 }
 
-export async function accounts(options: Omit<AgentKindOptions<{ paid: string[] }>, 'initialState'> = {}) {
+export async function accounts(
+  options: Omit<AgentKindOptions<{ paid: string[] }>, 'initialState'> = {},
+  ofNodes: object = {},
+) {
   const logged: string[] = [];
   const [quiet, log] = [() => {}, (text: string) => void logged.push(text)];
   const logger = { debug: quiet, info: quiet, warn: log, error: log };
-  const sim = await simulateMesh({ nodes: [{ logger }, { logger }, { logger }], validators: 1 });
+  const sim = await simulateMesh({
+    nodes: [
+      { logger, ...ofNodes },
+      { logger, ...ofNodes },
+      { logger, ...ofNodes },
+    ],
+    validators: 1,
+  });
   const effects: string[] = [];
   const define = (mesh: Mesh) =>
     mesh.agents.define(
@@ -46,6 +56,18 @@ export async function accounts(options: Omit<AgentKindOptions<{ paid: string[] }
           return 'r'.repeat(bytes);
         }),
         later: (order: Order) => alarms.set('pay', { delayMs: 10_000, input: order }),
+        often: (order: Order) => alarms.set('pay', { everyMs: 5_000, input: order }),
+        grow: durable((_, bytes: number) => state.paid.push('s'.repeat(bytes))),
+        byReference: durable((flow) => {
+          const { paid } = state;
+          return flow.step('bad', () => paid.push('bad'));
+        }),
+        beside: durable((flow) => {
+          const { paid } = state;
+          return Promise.all(
+            [10, 20].map(async (ms) => paid.push(`${await flow.step('wait', () => sim.advance(ms))}`)),
+          );
+        }),
         unsavable: durable(() => state.paid.push(quiet as never)),
         changeInStep: durable((flow) => flow.step('bad', () => state.paid.push('bad'))),
         pushInStep: durable((flow) => flow.step('bad', () => lists.get('orders').push('bad'))),

@@ -140,7 +140,33 @@ describe('durable calls', () => {
     expect(await waiting).toMatch(/was deleted/);
     await sim.advance(70_000);
     expect(await caller.agents.inspect(ada.id)).toBeUndefined();
-    expect([await ada.pay({ name: 'z' }, { idempotencyKey: 'k' }), await ada.orders()]).toEqual([1, ['z']]);
+    await expect(ada.pay({ name: 'z' }, { idempotencyKey: 'k' })).rejects.toThrow('was deleted');
+    expect([await ada.pay({ name: 'z' }), await ada.orders()]).toEqual([1, ['z']]);
+  });
+
+  it('do not bring back their agent when they are sent again after its deletion', async () => {
+    await using scene = await accounts();
+    const { sim, ada, caller, host, effects } = scene;
+    const waiting = ada.pay({ name: 'a', waits: 'approval' }).catch(({ message }) => message);
+    await sim.advance(500);
+    await Promise.all([sim.crash(host()), caller.agents.delete(ada.id)]);
+    expect([await waiting, effects]).toEqual([expect.stringMatching(/was deleted/), ['a']]);
+  });
+
+  it('are stuck while their change finds no room', async () => {
+    await using scene = await accounts({}, { coordination: { quotaBytes: 2 ** 20 } });
+    const run = await scene.ada.grow.start(20_000_000);
+    await expect(run.result()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+    await run.cancel();
+    expect(await scene.ada.pay({ name: 'a' })).toBe(1);
+  });
+
+  it('are not piled up by an alarm that repeats', async () => {
+    await using scene = await accounts();
+    const { sim, ada, caller, effects } = scene;
+    await ada.often({ name: 'a', waits: 'sleep' });
+    await sim.advance(100_000);
+    expect([effects.length, (await caller.workflows.list({ open: true })).length]).toEqual([2, 1]);
   });
 
   it('are stuck while their method is missing', async () => {
@@ -170,6 +196,14 @@ describe('a mistake', () => {
       state: { paid: ['a'] },
       lastError: { where: 'saveIt' },
     });
+  });
+
+  it('that reaches the state from a step by an older reference is logged', async () => {
+    await using scene = await accounts();
+    await scene.ada.beside();
+    expect(scene.logged).toEqual([]);
+    await scene.ada.byReference();
+    expect(scene.logged).toEqual([expect.stringContaining("Step 'bad' seems to have changed the state")]);
   });
 
   it('in the definition says what is missing', async () => {

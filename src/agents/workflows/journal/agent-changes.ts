@@ -6,9 +6,12 @@ import { runTopic } from './commands.ts';
 import { end, type Loss, lose } from './owners.ts';
 import { forget } from './retention.ts';
 import { payerOf, type Run } from './run.ts';
-import { dropped } from './tables.ts';
+import { dropped, spent } from './tables.ts';
 
 export const droppedPrefix = 'dropped ';
+export const spentPrefix = 'spent ';
+/** How long after its end the call of a deleted agent cannot be repeated. Milliseconds. */
+const spentMs = 3_600_000;
 
 function firstRunOf({ rows, runs }: Change, agent: string): Run | undefined {
   const first = firstOpenOf(rows, agent);
@@ -43,6 +46,11 @@ export function dropSomeRuns(change: Change, agent: string): void {
 
 export function dropRun(change: Change, run: Run): void {
   if (run.isForgotten) return;
+  const until = (run.ended === undefined ? change.time : run.lastAt) + spentMs;
+  if (run.agent !== undefined && until > change.time) {
+    change.rows.put(spent, [run.id], true, payerOf(run));
+    change.context.schedule({ at: until, key: spentPrefix + run.id, kind: 'retention' }, payerOf(run));
+  }
   if (run.ended === undefined) {
     tellOwner(change, run);
     Object.assign(run, { undoing: 'cancelled', undoneBy: run.starter, ended: 'cancelled', copying: undefined });

@@ -24,7 +24,7 @@ import type {
 } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { isStoredValue } from '../../../protocols/coordination/machine/shapes.ts';
-import { droppedPrefix, dropRuns, dropSomeRuns, followRecord } from './agent-changes.ts';
+import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { advance, hasLostRecord, isDropped, park, parkedPrefix, tellOwner, unpark } from './agent-runs.ts';
 import { approve } from './approvals.ts';
 import { attend, dismiss, onTimer } from './attendance.ts';
@@ -50,6 +50,7 @@ import type { Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
+import { spent } from './tables.ts';
 import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
@@ -121,6 +122,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 function onNamedTimer(change: Change, key: string): void {
   const subject = key.slice(key.indexOf(' ') + 1);
   if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
+  else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
     const run = change.runs.get(Number(subject));

@@ -15,7 +15,7 @@ import { refused } from './refusals.ts';
 import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import { agentOf, newRun, payerOf, type Run } from './run.ts';
 import { passMail, putBack } from './signals.ts';
-import { children, part } from './tables.ts';
+import { children, part, spent } from './tables.ts';
 import { watchTimeouts } from './timeouts.ts';
 
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
@@ -98,6 +98,7 @@ export function startCall(
     if (known.owner !== undefined) tellOwner(change, known);
     return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
   }
+  if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
   giveTo(run, { agent, version, forAgent: undefined });

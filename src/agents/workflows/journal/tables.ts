@@ -95,6 +95,8 @@ export const free = table<[workflow: string, large: number, version: number, run
 export const queued = table<[agent: string, run: number]>('journal.queue');
 /** For a deleted agent whose runs are still being deleted: the number of the last. */
 export const dropped = table<[agent: string], number>('journal.dropped');
+/** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
+export const spent = table<[id: string]>('journal.spent');
 
 // Nodes that execute runs.
 

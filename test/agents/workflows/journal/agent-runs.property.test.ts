@@ -93,7 +93,7 @@ it('calls end in order and once, each with its change of the list, and a deletio
       expect((segments as never[]).flatMap(read)).toEqual(list);
     }
     say({ kind: 'states.delete', id: agent });
-    journals.catchUp(60_000);
+    for (const ms of [0, day]) journals.catchUp(ms);
     expect(journals.keys().filter((key) => /^(journal\.(?!used)|states\.(run|due|list|items))/.test(key))).toEqual([]);
   });
   fc.assert(property, { numRuns: runs(100) });
