@@ -70,6 +70,19 @@ export type {
   Workflows,
   WorkflowWait,
 } from './agents/workflows/workflows.ts';
+export type {
+  Access,
+  AccessGrant,
+  ClientLimits,
+  IdentityProvider,
+  Need,
+  Permission,
+  Permissions,
+  Principal,
+  Resource,
+  TokenClaims,
+  Verbs,
+} from './base/access/access.ts';
 export type { Arrived } from './base/arrived.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';

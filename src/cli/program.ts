@@ -128,7 +128,7 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for usage)`)
     .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.
-    .addHelpText('after', exitCodesHelp)
+    .addHelpText('after', exitCodesHelp.trimStart())
     .exitOverride()
     .configureOutput({ writeOut: terminal.out, writeErr: terminal.err });
   for (const [heading, commands] of sections) {

@@ -3,9 +3,12 @@
  * the command `quorate <name>`, the control socket request, the HTTP route and its entry in the OpenAPI document.
  * `operations.ts` lists all operations.
  */
+
 import * as v from 'valibot';
+import type { Principal } from '../base/access/access.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
+import type { AccessRule } from './access-rule.ts';
 import type { Facts } from './facts.ts';
 import type { Field } from './field.ts';
 
@@ -25,6 +28,8 @@ export interface OperationContext {
   /** Aborts when the caller cancels or disconnects. The operation then releases what it holds. */
   readonly signal: AbortSignal;
   readonly facts: Facts;
+  /** Set if the caller has a grant. */
+  readonly client?: Principal | undefined;
   /** The value of `--scope`, for an operation that has it. */
   readonly scope?: 'cluster' | 'zone' | undefined;
 }
@@ -60,10 +65,10 @@ export interface Signature<Of extends Fields = Fields> {
 
 export interface Operation<Of extends Fields = Fields, Answer = unknown> extends Signature<Of> {
   /**
-   * Who may use the operation over HTTP: any client (`applications`), none (`local`), or by default only those that may
-   * administer. An operation that touches the node's files or process is `local`.
+   * What a client's grant must allow: a verb on a resource (`access-rule.ts`). No grant allows `administration`, which is
+   * for the API's own token. An operation that touches the node's files or process is `local`, and is never served.
    */
-  readonly audience?: 'applications' | 'administration' | 'local';
+  readonly access: AccessRule<NoInfer<Input<Of>>> | 'administration' | 'local';
   /** The shape of each reply, for the OpenAPI document. An operation for applications must have it. */
   readonly reply?: v.GenericSchema;
   /** The words of the HTTP route, if they are not those of the name: `tasks take` is `/v1/tasks/take`. */

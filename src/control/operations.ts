@@ -2,9 +2,11 @@
  * The table of all operations of a running node, used by the command line, the control socket and the HTTP API. To add
  * an operation, declare it in the `operations` folder. If it is in a new file, also list it here.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
+import { access } from './operations/access.ts';
 import { agents, agentsList } from './operations/agents.ts';
 import { atoms } from './operations/atoms.ts';
 import { auctions } from './operations/auctions.ts';
@@ -39,6 +41,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     top,
     members,
     endMember,
+    ...access,
     agents,
     agentsList,
     ...keyedAgents,
@@ -65,6 +68,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
 
 /** The descriptions of the command groups. */
 export const groups: Readonly<Record<string, string>> = {
+  access: 'grant and revoke access; change keys',
   tasks: 'queues of tasks that outlive their workers',
   validators: 'show and change the validators',
   map: 'entries that all nodes share',

@@ -34,6 +34,7 @@ import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
 import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/local-registry.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
@@ -262,8 +263,18 @@ export async function assemble<Custom>(
     outbox.others = () => left.all();
     lifecycle.add('outboxes of others', () => left.stop());
   }
+  const stopping = new AbortController();
+  lifecycle.add('access', () => stopping.abort());
+  const access = accessOver({
+    ...of('coordination'),
+    self,
+    mesh: options.mesh,
+    coordination: coordination.coordination,
+    stopping: stopping.signal,
+  });
   return {
     ...report,
+    access,
     id: self,
     libp2p: platform.libp2p,
     stepDown: coordination.stepDown,

@@ -5,6 +5,7 @@ import type { Outbox } from '../agents/outbox/outbox.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
+import type { Access } from '../base/access/access.ts';
 import { currentCommit } from '../base/commit.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -82,6 +83,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * await mesh.streams.get<string>('answers/7').pipeFrom(tokens);
    */
   readonly streams: Streams;
+  /**
+   * Tokens for clients: pages and programs that are not members, and may do only what they were granted.
+   *
+   * @example
+   * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
+   */
+  readonly access: Access;
   /**
    * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
    *

@@ -5,6 +5,7 @@ import type { Outbox } from '../agents/outbox/outbox.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
+import type { Access } from '../base/access/access.ts';
 import { QuorateError } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
@@ -163,6 +164,10 @@ export class Node<Custom> {
 
   get schedules(): Schedules {
     return this.#running.schedules;
+  }
+
+  get access(): Access {
+    return this.#running.access;
   }
 
   get streams(): Streams {

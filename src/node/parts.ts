@@ -7,6 +7,7 @@ import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
+import type { Access } from '../base/access/access.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -121,6 +122,7 @@ export interface MeshParts<Custom> {
   readonly workflows: Workflows;
   readonly schedules: Schedules;
   readonly streams: Streams;
+  readonly access: Access;
   readonly outbox: Outbox;
   readonly documents: Documents & { problems(): DocumentProblems };
   readonly variables: Variables;

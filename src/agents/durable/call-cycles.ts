@@ -7,6 +7,7 @@
  * from a durable lane fails. A cycle of plain handlers is only logged, because one of them may not await its call.
  */
 import * as v from 'valibot';
+import { runIdOf } from '../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
@@ -23,7 +24,6 @@ import { drafts } from '../memory.ts';
 import { runsAgentSchema } from '../workflows/journal/commands.ts';
 import type { MeshWorkflows } from '../workflows/mesh-workflows.ts';
 import { inRun } from '../workflows/tenure.ts';
-import { runIdOf } from './run-ids.ts';
 
 interface Parts {
   readonly registry: LocalRegistry;

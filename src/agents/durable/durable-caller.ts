@@ -1,6 +1,7 @@
 /** The caller's side of durable methods. A start with a key is safe to repeat, so it outlasts the loss of a host. */
 
 import * as v from 'valibot';
+import { runIdOf } from '../../base/access/owned-ids.ts';
 import { checkCall, checked, text } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -14,7 +15,6 @@ import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { WorkflowRun, Workflows } from '../workflows/workflows.ts';
 import type { DurableCalls } from './durable.ts';
-import { runIdOf } from './run-ids.ts';
 
 export interface CallerParts {
   readonly tools: CoordinationTools;

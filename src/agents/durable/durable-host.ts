@@ -1,4 +1,6 @@
 /** The host's side of durable methods: it passes calls and assigned runs to the runners of this node's agents. */
+
+import { runIdOf } from '../../base/access/owned-ids.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
@@ -15,7 +17,6 @@ import type { Execution } from '../workflows/execution.ts';
 import type { MeshWorkflows } from '../workflows/mesh-workflows.ts';
 import type { Assignment, OwnedRuns } from '../workflows/owned-runs.ts';
 import { AgentRunner } from './agent-runner.ts';
-import { runIdOf } from './run-ids.ts';
 
 /** The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;

@@ -3,6 +3,7 @@
  * works on a queue of them only while that has open tasks, so a mesh without such calls sends nothing.
  */
 import * as v from 'valibot';
+import { runIdOf } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
@@ -16,7 +17,6 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
-import { runIdOf } from '../durable/run-ids.ts';
 import { failureIn } from '../workflows/failures.ts';
 import { alarmsPrefix } from './alarm-names.ts';
 import { accepted, alarmsQueue, callBackoffMs, failedAnswer, foundSchedule } from './commands.ts';

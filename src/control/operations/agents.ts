@@ -4,6 +4,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { listed } from '../access-rule.ts';
 import { argument, criteria, flag, oneOf, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, operation, type Reader } from '../operation.ts';
@@ -40,7 +41,7 @@ const agentOrCriteria: typeof criteria = {
 
 export const agents = operation({
   name: 'agents',
-  audience: 'local',
+  access: 'local',
   isReading: true,
   summary: 'list or find agents, or show one of them',
   input: {
@@ -93,7 +94,7 @@ export const agents = operation({
 
 export const agentsList = operation({
   name: 'agents list',
-  audience: 'applications',
+  access: listed('agents', 'id'),
   reply: replies.list(replies.agent),
   isReading: true,
   summary: 'list the registered agents, with their capabilities and the schemas of their methods',

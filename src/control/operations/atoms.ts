@@ -1,5 +1,7 @@
 /** Operations on shared counters and maps. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { needs } from '../access-rule.ts';
 import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
@@ -23,7 +25,7 @@ function missing(name: string, wanted: string): never {
 export const atoms: readonly Operation[] = [
   operation({
     name: 'counter',
-    audience: 'applications',
+    access: { needs: ({ name, add }) => [{ verb: add === undefined ? 'read' : 'write', resource: 'counters', name }] },
     reply: replies.whole,
     summary: 'read or add to a shared counter',
     hint: "to add 1, type '--add 1'",
@@ -40,7 +42,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map list',
-    audience: 'applications',
+    access: needs('read', 'maps', 'map'),
     reply: replies.list(replies.mapEntry),
     isReading: true,
     summary: 'list the entries of a shared map',
@@ -62,7 +64,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map get',
-    audience: 'applications',
+    access: needs('read', 'maps', 'map'),
     reply: replies.versioned,
     isReading: true,
     summary: 'print the value of an entry (with --json, also its version); exit code 4 if it does not exist',
@@ -73,7 +75,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map set',
-    audience: 'applications',
+    access: needs('write', 'maps', 'map'),
     reply: replies.version,
     summary: 'write an entry',
     largeField: 'value',
@@ -84,7 +86,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map delete',
-    audience: 'applications',
+    access: needs('write', 'maps', 'map'),
     reply: replies.yes,
     summary: 'delete an entry; exit code 4 if it does not exist',
     input: { map, key, ifVersion, timeoutMs },
@@ -94,7 +96,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map watch',
-    audience: 'applications',
+    access: needs('read', 'maps', 'map'),
     reply: replies.mapChange,
     isReading: true,
     summary: 'print the entries of a map, and then each change, until Ctrl-C',

@@ -47,6 +47,7 @@ const whole = wholeFrom(1);
 export const auctions: readonly Operation[] = [
   operation({
     name: 'auction open',
+    access: 'administration',
     summary: 'open an auction and print its id; amounts are whole numbers of the smallest unit',
     input: {
       resource: argument('<resource>', 'what is sold: JSON, or plain text', json),
@@ -82,6 +83,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction bid',
+    access: 'administration',
     summary: 'bid on behalf of an agent of the queried node, which reveals a sealed bid automatically',
     input: {
       id,
@@ -99,6 +101,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction show',
+    access: 'administration',
     isReading: true,
     summary: 'show the phase, the bids and the minimum useful bid',
     input: { id, timeoutMs: timeout() },
@@ -108,6 +111,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction result',
+    access: 'administration',
     isReading: true,
     summary: 'wait for the end and print the winner; exit code 7 when nothing was sold',
     input: {
@@ -125,6 +129,7 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction list',
+    access: 'administration',
     isReading: true,
     summary: 'list the auctions in the bidding or reveal phase',
     isDefault: true,

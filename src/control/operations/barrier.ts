@@ -21,6 +21,7 @@ const namesOrCount = {
 
 export const barrier = operation({
   name: 'barrier',
+  access: 'administration',
   summary: 'wait for others at a barrier',
   input: {
     id: argument('<id>', 'the id of the barrier; callers with the same id and terms meet there', text),

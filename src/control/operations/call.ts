@@ -3,6 +3,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { needs } from '../access-rule.ts';
 import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOption, text } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, type Operation, operation } from '../operation.ts';
@@ -32,7 +33,7 @@ const how = {
 
 export const call = operation({
   name: 'call',
-  audience: 'local',
+  access: 'local',
   summary: 'call an agent and print its reply',
   input: {
     agent: argument('[agent]', 'id of the agent; leave it out with --where', text),
@@ -86,11 +87,14 @@ const ofOne = {
   ...how,
 };
 
+/** Criteria may select any agent. */
+const calling = needs('call', 'agents', 'agent', 'method');
+
 /** The three forms of `call` for programs, each with replies of one shape. */
 export const calls: readonly Operation[] = [
   operation({
     name: 'agents call',
-    audience: 'applications',
+    access: calling,
     reply: replies.result,
     summary: 'call an agent and return its reply',
     input: ofOne,
@@ -99,7 +103,7 @@ export const calls: readonly Operation[] = [
   }),
   operation({
     name: 'agents stream',
-    audience: 'applications',
+    access: calling,
     reply: replies.value,
     summary: 'call an agent, and return each item of its streamed reply',
     input: ofOne,
@@ -110,7 +114,7 @@ export const calls: readonly Operation[] = [
   }),
   operation({
     name: 'agents call-all',
-    audience: 'applications',
+    access: calling,
     reply: replies.answer,
     summary: 'call all agents that match, and return each reply as it comes',
     input: {

@@ -1,5 +1,6 @@
 /** Operations on claims of files and other resources, for users, scripts and the hooks of coding agents. */
 
+import { listed } from '../access-rule.ts';
 import { argument, flag, milliseconds, option, requiredOption, text, timeout, words } from '../field.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
@@ -8,7 +9,7 @@ import { hold } from './locks.ts';
 
 export const claim = operation({
   name: 'claim',
-  audience: 'local',
+  access: 'local',
   summary: 'hold files while a command runs',
   input: {
     paths: argument('<paths...>', "files, folders or patterns, such as src/auth, 'docs/*.md' and port:3000", words),
@@ -26,7 +27,7 @@ export const claim = operation({
 
 export const listClaims = operation({
   name: 'claims',
-  audience: 'applications',
+  access: listed('locks', 'paths'),
   reply: replies.list(replies.claim),
   isReading: true,
   summary: 'list claimed files and their holders',

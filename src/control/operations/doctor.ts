@@ -11,7 +11,7 @@ import { agentsOf } from '../overview/local-state.ts';
 
 export const doctor = operation({
   name: 'doctor',
-  audience: 'local',
+  access: 'local',
   isReading: true,
   summary: 'check a running node, or this machine',
   input: {},

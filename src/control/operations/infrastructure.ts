@@ -23,6 +23,7 @@ const breaker = {
 export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers list',
+    access: 'administration',
     isReading: true,
     summary: 'show the state and failures of each agent, and the nodes that reported them',
     isDefault: true,
@@ -32,6 +33,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'breakers reset',
+    access: 'administration',
     summary: 'close a breaker on all nodes in its scope',
     input: breaker,
     async run(mesh, { id, agent }) {
@@ -43,6 +45,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'breakers trip',
+    access: 'administration',
     summary: 'open a breaker on all nodes in its scope',
     input: { ...breaker, ms: option('--for <ms>', 'for this long (default: until it is reset)', wholeFrom(1)) },
     async run(mesh, { id, agent, ms }) {
@@ -54,6 +57,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'limits list',
+    access: 'administration',
     isReading: true,
     summary: 'show the share, demand and refusals of this node, and the totals of all nodes',
     isDefault: true,
@@ -67,6 +71,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'limits resume',
+    access: 'administration',
     summary: 'end the pause of a limit, on all nodes',
     input: { id: argument('<id>', 'the id of the limit', text) },
     async run({ infrastructure: all }, { id }) {
@@ -82,6 +87,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'monitors',
+    access: 'administration',
     isReading: true,
     summary: 'list monitors with value and level',
     input: {},

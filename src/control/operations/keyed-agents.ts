@@ -25,6 +25,7 @@ const maxIdBytes = 256;
 export const keyedAgents: readonly Operation[] = [
   operation({
     name: 'agents kinds',
+    access: 'administration',
     isReading: true,
     summary: 'count the agents that may sleep, by kind',
     input: { timeoutMs },
@@ -32,6 +33,7 @@ export const keyedAgents: readonly Operation[] = [
   }),
   operation({
     name: 'agents find',
+    access: 'administration',
     isReading: true,
     summary: 'list agents by the beginning of their keys, also those that sleep',
     input: {
@@ -52,6 +54,7 @@ export const keyedAgents: readonly Operation[] = [
   }),
   operation({
     name: 'inspect',
+    access: 'administration',
     route: 'agents inspect',
     isReading: true,
     summary: 'show what an agent has, without waking it',
@@ -65,7 +68,7 @@ export const keyedAgents: readonly Operation[] = [
   }),
   operation({
     name: 'agents unfold',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'read the beginning of the state of an agent',
     input: { id },

@@ -1,5 +1,9 @@
 /** How HTTP clients hold tasks, locks and claims. Clients of the control socket use `held.ts` instead. */
+
 import * as v from 'valibot';
+import { prefixOfSubject } from '../../base/access/owned-ids.ts';
+import { onLease } from '../access/owned-work.ts';
+import { allNames, needs } from '../access-rule.ts';
 import { argument, flag, json, type Kind, option, text, timeout } from '../field.ts';
 import type { LeaseRequest } from '../leases/lease.ts';
 import { asHolder, leaseTableOf } from '../leases/leases.ts';
@@ -61,12 +65,16 @@ const takenTask = replies.named(
 );
 
 /** A request that is run again after its node died loses nothing: what that node held is freed. */
-const forApplications = { audience: 'applications', repeatable: <Given>(input: Given): Given => input } as const;
+const repeatable = <Given>(input: Given): Given => input;
+
+/** A claim is stored under its plain path, so one that leaves its folder could reach any other. */
+const withoutDetours = (path: string): string => (/(^|[/\\])\.\.([/\\]|$)|[{,]/.test(path) ? allNames : path);
 
 const acquiring: readonly Operation[] = [
   operation({
-    ...forApplications,
     name: 'tasks lease',
+    access: { ...needs('work', 'tasks', 'queue'), confine: ({ as: _, ...input }) => input },
+    repeatable,
     route: 'tasks take',
     reply: replies.orNothing(takenTask),
     summary: 'wait for the next task of a queue, and hold it under a lease; no reply if there is none in time',
@@ -82,8 +90,9 @@ const acquiring: readonly Operation[] = [
     },
   }),
   operation({
-    ...forApplications,
     name: 'lock acquire',
+    access: needs('hold', 'locks', 'name'),
+    repeatable,
     reply: grant,
     summary: 'wait for a lock, and hold it under a lease',
     input: { name: argument('<name>', 'the name of the lock', text), ...leaseInput },
@@ -98,8 +107,16 @@ const acquiring: readonly Operation[] = [
 ];
 
 const acquiringClaims = operation({
-  ...forApplications,
   name: 'claims acquire',
+  access: {
+    needs: ({ paths }) => needs('hold', 'locks', 'paths').needs({ paths: paths.map(withoutDetours) }),
+    confine: ({ owner, ...input }, { subject }) => ({
+      ...input,
+      agent: subject,
+      ...(owner && { owner: prefixOfSubject(subject) + owner }),
+    }),
+  },
+  repeatable,
   reply: grant,
   summary: 'wait for files or other resources, and hold them under a lease',
   input: { ...claim.input, ...leaseInput },
@@ -118,7 +135,8 @@ function ofHolder<Of extends Fields>(
   toAct: (input: Input<Of>) => LeaseRequest,
 ): Operation<Of> {
   return operation({
-    ...forApplications,
+    access: { needs: (input) => onLease.needs(toAct(input)) },
+    repeatable,
     reply: replies.nothing,
     ...declared,
     run: (mesh, input, { signal }) => asHolder(mesh, toAct(input), signal),

@@ -1,6 +1,7 @@
 /** Locks for shell scripts. `quorate lock` runs a command while the operation `lock` holds the lock. */
 
 import type { Mesh } from '../../node/mesh.ts';
+import { needs } from '../access-rule.ts';
 import { argument, flag, milliseconds, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import * as replies from '../replies.ts';
@@ -20,7 +21,7 @@ const held = { name, token: argument('<token>', 'the fencing token of the lock',
 export const lock = scoped(
   operation({
     name: 'lock',
-    audience: 'local',
+    access: 'local',
     summary: 'hold a lock while a command runs',
     input: {
       name,
@@ -49,7 +50,7 @@ const maxNamed = 3;
 const questions: readonly Operation[] = [
   operation({
     name: 'lock show',
-    audience: 'applications',
+    access: needs('read', 'locks', 'name'),
     reply: replies.orNothing(replies.lock),
     isReading: true,
     summary: 'show the holder, its token and the waiting nodes; exit code 4 if the lock is free',
@@ -60,7 +61,7 @@ const questions: readonly Operation[] = [
   }),
   operation({
     name: 'lock list',
-    audience: 'applications',
+    access: needs('read', 'locks'),
     reply: replies.list(replies.lock),
     isReading: true,
     summary: 'list the holders and waiters of locks, semaphores and elections',
@@ -94,14 +95,14 @@ export const locks: readonly Operation[] = [
   lock,
   operation({
     name: 'lock held',
-    audience: 'local',
+    access: 'local',
     summary: 'for how many milliseconds it stays held even if nothing renews it; 0 when it is not held',
     input: held,
     run: async (mesh, { name: wanted, token }) => heldLocks.find(mesh, wanted, token)?.leaseLeftMs ?? 0,
   }),
   operation({
     name: 'lock release',
-    audience: 'local',
+    access: 'local',
     summary: 'release a lock that a client of this node holds',
     input: held,
     run: (mesh, { name: wanted, token }) => heldLocks.takeOut(mesh, wanted, token).release(),

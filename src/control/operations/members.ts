@@ -15,6 +15,7 @@ type Accusations = ReturnType<Membership['accusations']>;
 
 export const members = operation({
   name: 'members',
+  access: 'administration',
   isReading: true,
   summary: 'list the members and their states',
   input: { why: option('--why <node>', 'show which members report this node as failed, since when, and why', text) },
@@ -30,6 +31,7 @@ export const members = operation({
 
 export const endMember = operation({
   name: 'members end',
+  access: 'administration',
   summary: 'terminate the process of a member on this machine, which releases what it holds',
   input: { node: argument('<node>', 'its name or id', text) },
   async run(mesh, { node: wanted }) {

@@ -5,6 +5,7 @@ import { ago, paint, table, until } from '../text.ts';
 
 export const outbox = operation({
   name: 'outbox',
+  access: 'administration',
   isReading: true,
   summary: 'list messages that wait for a connection',
   input: { all: option('--all', 'also list entries that were recently applied or failed', flag) },

@@ -54,6 +54,7 @@ async function plain({ certificate: prove, ...decided }: Decision, isProofWanted
 export const proposals: readonly Operation[] = [
   operation({
     name: 'propose',
+    access: 'administration',
     summary: 'have agents vote',
     input: {
       proposal: argument('<proposal>', 'JSON, or plain text', json),
@@ -86,6 +87,7 @@ export const proposals: readonly Operation[] = [
   }),
   operation({
     name: 'vote',
+    access: 'administration',
     summary: 'vote on behalf of an agent',
     input: {
       id: argument('<id>', 'the id of the proposal', text),
@@ -103,6 +105,7 @@ export const proposals: readonly Operation[] = [
   }),
   operation({
     name: 'proposals',
+    access: 'administration',
     isReading: true,
     summary: 'list open proposals, or show a decision',
     input: {

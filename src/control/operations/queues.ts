@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { onTasks } from '../access/owned-work.ts';
 import { argument, flag, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { given, type Operation, operation } from '../operation.ts';
 import { heldBackInWords, limitsInWords } from '../overview/words.ts';
@@ -15,6 +16,7 @@ const timeoutMs = timeout();
 function pauseCommand(word: 'pause' | 'resume', summary: string): Operation {
   return operation({
     name: `tasks ${word}`,
+    access: 'administration',
     summary,
     input: { queue, timeoutMs },
     async run({ coordination }, { queue: name, ...options }, { signal }) {
@@ -37,7 +39,7 @@ export const queues: readonly Operation[] = [
   pauseCommand('resume', 'end the pause of a queue'),
   operation({
     name: 'tasks result',
-    audience: 'applications',
+    access: onTasks('read', 'key'),
     reply: replies.result,
     isReading: true,
     summary: 'wait for a task to end, and return its result',
@@ -48,6 +50,7 @@ export const queues: readonly Operation[] = [
   }),
   operation({
     name: 'tasks groups',
+    access: 'administration',
     isReading: true,
     summary: 'list the groups of a queue with their limits, busiest first (--limit takes the first by name)',
     input: { queue, limit, timeoutMs },
@@ -69,6 +72,7 @@ export const queues: readonly Operation[] = [
   }),
   operation({
     name: 'tasks limit',
+    access: 'administration',
     summary: 'replace the limits that each group of a queue has, or those of one group',
     input: {
       queue,

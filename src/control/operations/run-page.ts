@@ -28,7 +28,7 @@ const maxChildren = 16;
 export const runPage: readonly Operation[] = [
   operation({
     name: 'workflows timeline',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'read the state of a run, and a page of its steps without their values',
     input: { id, before: option('--before <n>', 'only steps with a lower number', wholeFrom(1)) },
@@ -36,7 +36,7 @@ export const runPage: readonly Operation[] = [
   }),
   operation({
     name: 'workflows unfold',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'read the beginning of the values of a run, or of one of its steps',
     input: { id, step: option('--step <n>', 'the number of the step', wholeFrom(1)) },
@@ -48,7 +48,7 @@ export const runPage: readonly Operation[] = [
   }),
   operation({
     name: 'workflows failures',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'read the newest failed runs, with the beginnings of their errors',
     input: {},
@@ -57,7 +57,7 @@ export const runPage: readonly Operation[] = [
   }),
   operation({
     name: 'tasks unfold',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'read the beginning of the input of a task, and its error',
     input: { queue, key: argument('<key>', 'the key of the task', text) },

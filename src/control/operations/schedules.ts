@@ -31,6 +31,7 @@ const withoutInput = ({ input: _, ...status }: Details): Status => status;
 function scheduleCommand(word: 'pause' | 'resume', summary: string): Operation {
   return operation({
     name: `schedules ${word}`,
+    access: 'administration',
     summary,
     input: { name, timeoutMs },
     async run(mesh, { name: wanted, ...options }, { signal }) {
@@ -44,6 +45,7 @@ function scheduleCommand(word: 'pause' | 'resume', summary: string): Operation {
 export const schedules: readonly Operation[] = [
   operation({
     name: 'schedules list',
+    access: 'administration',
     isReading: true,
     summary: 'list the schedules, with their next and last ticks',
     isDefault: true,
@@ -70,6 +72,7 @@ export const schedules: readonly Operation[] = [
   }),
   operation({
     name: 'schedules show',
+    access: 'administration',
     isReading: true,
     summary: 'show the next ticks of a schedule, and what became of the last',
     input: { name, timeoutMs },
@@ -78,6 +81,7 @@ export const schedules: readonly Operation[] = [
   }),
   operation({
     name: 'schedules set',
+    access: 'administration',
     summary: 'create a schedule, or replace its definition',
     largeField: 'input',
     input: {
@@ -118,6 +122,7 @@ export const schedules: readonly Operation[] = [
   scheduleCommand('resume', 'go on with the next tick of a paused schedule'),
   operation({
     name: 'schedules trigger',
+    access: 'administration',
     summary: 'start the work of a schedule once more, now',
     input: { name, timeoutMs },
     run: async (mesh, { name: wanted, ...options }, { signal }) => ({
@@ -127,6 +132,7 @@ export const schedules: readonly Operation[] = [
   }),
   operation({
     name: 'schedules delete',
+    access: 'administration',
     summary: 'delete a schedule; work that has started goes on',
     input: {
       name: argument('[name]', 'the name of the schedule', text),

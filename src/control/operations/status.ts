@@ -17,6 +17,7 @@ interface Status extends MeshStatus {
 
 export const status = operation({
   name: 'status',
+  access: 'administration',
   isReading: true,
   summary: 'show the status of a node and its mesh',
   input: { timeoutMs: timeout('1000') },

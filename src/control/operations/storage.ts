@@ -6,6 +6,7 @@ import { ago, inUse, paint, table } from '../text.ts';
 
 export const storage = operation({
   name: 'storage',
+  access: 'administration',
   isReading: true,
   summary: 'show what the mesh stores, and its quota',
   input: { timeoutMs: timeout() },

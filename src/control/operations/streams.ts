@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
+import { needs } from '../access-rule.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
@@ -18,7 +19,11 @@ const missing = (name: string): QuorateError =>
 export const streams: readonly Operation[] = [
   operation({
     name: 'streams list',
-    audience: 'applications',
+    access: {
+      ...needs('read', 'streams', 'prefix'),
+      needsFor: needs('read', 'streams', 'name').needs,
+      hidden: ['error'],
+    },
     reply: replies.list(replies.stream),
     isReading: true,
     summary: 'list the streams, with their states and sizes',
@@ -34,7 +39,7 @@ export const streams: readonly Operation[] = [
   }),
   operation({
     name: 'streams read',
-    audience: 'applications',
+    access: needs('read', 'streams', 'name'),
     reply: replies.streamEntry,
     isReading: true,
     summary: 'print the entries of a stream, each behind its offset',
@@ -63,7 +68,7 @@ export const streams: readonly Operation[] = [
   }),
   operation({
     name: 'streams info',
-    audience: 'applications',
+    access: { ...needs('read', 'streams', 'name'), hidden: ['readers', 'error'] },
     reply: replies.streamInfo,
     isReading: true,
     summary: 'read the state, size and readers of a stream',
@@ -76,7 +81,11 @@ export const streams: readonly Operation[] = [
   }),
   operation({
     name: 'streams append',
-    audience: 'applications',
+    access: {
+      needs: ({ name, keepMs, keepBytes }) => [
+        { verb: (keepMs ?? keepBytes) ? 'manage' : 'write', resource: 'streams', name },
+      ],
+    },
     reply: replies.offset,
     summary: 'add an item to a topic, which is created if it does not exist',
     input: {
@@ -91,7 +100,7 @@ export const streams: readonly Operation[] = [
   }),
   operation({
     name: 'streams delete',
-    audience: 'applications',
+    access: needs('manage', 'streams', 'name'),
     reply: replies.deleted,
     summary: 'delete a stream, with the positions of its readers',
     input: {

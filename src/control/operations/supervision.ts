@@ -22,6 +22,7 @@ const id = argument('<id>', 'the id of an agent that the mesh keeps running', te
 export const supervision: readonly Operation[] = [
   operation({
     name: 'agents start',
+    access: 'administration',
     summary: 'start an agent on a suitable node; the mesh keeps it running',
     input: {
       kind: argument('<kind>', 'a kind that some node has defined with agents.define', text),
@@ -38,6 +39,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents stop',
+    access: 'administration',
     summary: 'stop an agent, and the agents that it started',
     input: { id },
     async run(mesh, { id: agent }, { signal }) {
@@ -52,6 +54,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents delete',
+    access: 'administration',
     summary: 'stop an agent, and delete its saved state',
     input: { id, timeoutMs: timeout() },
     async run(mesh, { id: agent, ...options }, { signal }) {
@@ -63,6 +66,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents saved',
+    access: 'administration',
     isReading: true,
     summary: 'list the states that the validators keep: those of ended agents, and large ones',
     input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit },
@@ -78,6 +82,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents move',
+    access: 'administration',
     summary: 'move an agent with its state to another node; calls wait meanwhile',
     input: {
       id,
@@ -91,6 +96,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents resume',
+    access: 'administration',
     summary: 'run agents without the saves of the stopped nodes that they wait for',
     input: {},
     run: async (mesh) => ({ without: mesh.agents.resume() }),
@@ -102,6 +108,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'place',
+    access: 'administration',
     isReading: true,
     summary: 'show where agents of a kind would run',
     input: {
@@ -117,6 +124,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'rebalance',
+    access: 'administration',
     summary: 'suggest or apply moves of agents',
     input: { apply: option('--apply', 'move them, a tenth of all agents at a time', flag) },
     async run(mesh, { apply = false }, { signal }) {
@@ -137,7 +145,7 @@ export const supervision: readonly Operation[] = [
 
 export const drain = operation({
   name: 'drain',
-  audience: 'local',
+  access: 'local',
   isAboutNode: true,
   summary: 'move the agents of a node to other nodes',
   input: {},

@@ -6,6 +6,8 @@ import { printable } from '../../base/reporting/printable.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { addingTask, onTasks } from '../access/owned-work.ts';
+import { needs } from '../access-rule.ts';
 import {
   argument,
   flag,
@@ -60,7 +62,7 @@ const heldTasks = new HeldByClients<Task>((task) => task.giveBack());
 export const tasks: readonly Operation[] = [
   operation({
     name: 'tasks take',
-    audience: 'local',
+    access: 'local',
     summary: 'hold the next task of a queue; no answer when there is none in time',
     input: {
       queue,
@@ -77,7 +79,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks update',
-    audience: 'local',
+    access: 'local',
     summary: 'what the client that holds a task says of it; a question is answered',
     input: {
       key,
@@ -96,7 +98,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks questions',
-    audience: 'applications',
+    access: needs('manage', 'tasks'),
     reply: replies.list(replies.taskQuestion),
     isReading: true,
     summary: 'list the open questions of tasks in all queues',
@@ -114,7 +116,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks list',
-    audience: 'applications',
+    access: needs('manage', 'tasks', 'queue'),
     reply: replies.queuesOrTasks,
     isReading: true,
     summary: 'list the queues, or the tasks of one queue with their workers (most recently changed last)',
@@ -146,7 +148,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks get',
-    audience: 'applications',
+    access: { ...onTasks('read', 'key'), hidden: ['holder', 'error', 'failure'] },
     reply: replies.task,
     isReading: true,
     summary: 'print a task with its whole input and result; exit code 4 if it does not exist',
@@ -163,7 +165,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks add',
-    audience: 'applications',
+    access: addingTask,
     reply: replies.text,
     repeatable: (task, id) => (task.replace ? undefined : { key: id, ...task }),
     summary: 'add a task, and print its key',
@@ -186,7 +188,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks add-all',
-    audience: 'local',
+    access: 'local',
     summary: 'add tasks in order, each under its key',
     input: { queue, tasks: argument('<tasks>', 'the key and input of each', keyedInputs), ...handling, timeoutMs },
     async run(mesh, { queue: name, tasks: given, timeoutMs: within, ...shared }, { signal }) {
@@ -196,7 +198,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks retry',
-    audience: 'applications',
+    access: needs('manage', 'tasks', 'queue'),
     reply: replies.nothing,
     summary: 'retry a task that failed all its attempts, or take a task away from its worker',
     input: { queue, key, timeoutMs },
@@ -210,7 +212,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks cancel',
-    audience: 'applications',
+    access: onTasks('cancel', 'keys'),
     reply: replies.nothing,
     summary: 'cancel tasks, and the tasks that depend on them',
     input: { queue, keys: argument('<keys...>', 'the keys of the tasks', wordsOrLines), timeoutMs },
@@ -224,7 +226,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks delete',
-    audience: 'applications',
+    access: needs('manage', 'tasks', 'queue'),
     reply: replies.deleted,
     summary: 'delete tasks that have ended, and free their space',
     input: {
@@ -255,7 +257,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks answer',
-    audience: 'applications',
+    access: onTasks('approve', 'key'),
     reply: replies.nothing,
     summary: 'answer the question of a task that waits for a human',
     input: {

@@ -4,7 +4,7 @@ import { watchOverview } from '../overview/poller.ts';
 
 export const top = operation({
   name: 'top',
-  audience: 'local',
+  access: 'local',
   isReading: true,
   summary: 'show a live overview of the mesh',
   input: {},

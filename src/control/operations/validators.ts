@@ -47,6 +47,7 @@ function vote(
 ): Operation {
   return operation({
     name: `validators ${action}`,
+    access: 'administration',
     summary,
     input: {
       node,
@@ -73,6 +74,7 @@ function vote(
 export const validators: readonly Operation[] = [
   operation({
     name: 'validators list',
+    access: 'administration',
     isReading: true,
     summary: 'show the group, and the view, sequence and lag of each validator',
     isDefault: true,
@@ -92,7 +94,7 @@ export const validators: readonly Operation[] = [
   ),
   operation({
     name: 'validators follow',
-    audience: 'local',
+    access: 'local',
     summary: 'choose between two groups of validators; the data of the other one is not carried over',
     input: {
       group: argument('<group>', "the group's id, or its first 8 digits ('quorate doctor' shows them)", text),

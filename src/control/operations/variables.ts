@@ -7,6 +7,7 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { listed, needs } from '../access-rule.ts';
 import { argument, json, type Kind, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
@@ -59,7 +60,7 @@ const writing = {
 export const variables: readonly Operation[] = [
   operation({
     name: 'variables list',
-    audience: 'applications',
+    access: listed('variables', 'name'),
     reply: replies.list(replies.variable),
     isReading: true,
     summary: 'list every variable that a live node announces, with its value',
@@ -70,7 +71,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables get',
-    audience: 'applications',
+    access: needs('read', 'variables', 'name'),
     reply: replies.explainedVariable,
     isReading: true,
     summary: 'print the value; with --json, all details',
@@ -81,7 +82,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables explain',
-    audience: 'local',
+    access: 'local',
     isReading: true,
     summary: 'explain the value: the share of each contribution, and which ones are ignored',
     input: { name },
@@ -91,7 +92,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables watch',
-    audience: 'applications',
+    access: needs('read', 'variables', 'name'),
     reply: replies.variableChange,
     isReading: true,
     summary: 'print the value, and then each change, until Ctrl-C',
@@ -111,7 +112,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables set',
-    audience: 'applications',
+    access: needs('write', 'variables', 'name'),
     reply: replies.variableWrite,
     summary: 'contribute a value, or change a strong variable; exit code 6 if agents have not acknowledged',
     input: {
@@ -137,7 +138,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables coordinate',
-    audience: 'applications',
+    access: needs('write', 'variables', 'name'),
     reply: replies.variableWrite,
     summary:
       'agree on one value for all nodes (default: the current value); exit code 6 if agents have not acknowledged',
@@ -154,7 +155,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables withdraw',
-    audience: 'applications',
+    access: needs('write', 'variables', 'name'),
     reply: replies.withdrawn,
     summary: "withdraw this node's contribution",
     input: { name },

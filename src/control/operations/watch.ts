@@ -18,6 +18,7 @@ export type WatchEvent =
 
 export const watch = operation({
   name: 'watch',
+  access: 'administration',
   isReading: true,
   summary: 'print what changes in the mesh',
   input: {

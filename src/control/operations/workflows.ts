@@ -6,6 +6,8 @@ import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { listingRuns, onRun, rerunning, startingRun } from '../access/owned-work.ts';
+import { needs } from '../access-rule.ts';
 import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
@@ -27,7 +29,7 @@ function userName(): string {
 function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
   return operation({
     name: `workflows ${word}`,
-    audience: 'applications',
+    access: onRun(word === 'cancel' ? word : 'manage'),
     reply: replies.run,
     summary,
     input: { id, timeoutMs },
@@ -43,7 +45,7 @@ function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Opera
 export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows list',
-    audience: 'applications',
+    access: listingRuns,
     reply: replies.list(replies.run),
     isReading: true,
     summary: 'list the runs, newest first, and what they wait for',
@@ -84,7 +86,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows show',
-    audience: 'applications',
+    access: onRun('manage'),
     reply: replies.runWithHistory,
     isReading: true,
     summary: 'show a run with its history',
@@ -100,7 +102,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows status',
-    audience: 'applications',
+    access: onRun('read'),
     reply: replies.run,
     isReading: true,
     summary: 'read the state of a run, and what it waits for',
@@ -109,7 +111,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows watch',
-    audience: 'applications',
+    access: onRun('read'),
     reply: replies.run,
     isReading: true,
     summary: 'read the state of a run, and then each change until it ends',
@@ -120,7 +122,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows steps',
-    audience: 'applications',
+    access: onRun('manage'),
     reply: replies.list(replies.step),
     isReading: true,
     summary: 'list the steps of a run with their times, results and errors',
@@ -140,7 +142,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows input',
-    audience: 'applications',
+    access: onRun('manage'),
     reply: replies.runInput,
     isReading: true,
     summary: 'print the input of a run, up to 16 MiB',
@@ -154,7 +156,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows result',
-    audience: 'applications',
+    access: onRun('read'),
     reply: replies.result,
     isReading: true,
     summary: 'wait for a run to end, and print its whole result',
@@ -166,7 +168,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows start',
-    audience: 'applications',
+    access: startingRun,
     reply: replies.startedRun,
     repeatable: (asked, chosen) => ({ id: chosen, ...asked }),
     summary: 'start a run on a node that defines the workflow',
@@ -190,7 +192,7 @@ export const workflows: readonly Operation[] = [
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows rerun',
-    audience: 'applications',
+    access: rerunning,
     reply: replies.run,
     summary: 'start a new run that reuses the early steps of one that has ended or is stuck',
     input: {
@@ -215,7 +217,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows delete',
-    audience: 'applications',
+    access: needs('manage', 'runs', 'ids'),
     reply: v.object({ deleted: replies.whole, kept: replies.whole }),
     summary: 'delete runs that have ended, and free their space',
     input: {
@@ -238,7 +240,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows signal',
-    audience: 'applications',
+    access: onRun('signal'),
     reply: replies.run,
     summary: 'send an event to a run',
     largeField: 'value',
@@ -257,7 +259,7 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows approve',
-    audience: 'applications',
+    access: { ...onRun('approve'), confine: (input, { subject }) => ({ ...input, by: subject }) },
     reply: replies.run,
     summary: 'approve or reject a request of a run',
     input: {

@@ -1,17 +1,20 @@
 /** The HTTP API: checks a request, and runs its operation. */
+
 import { QuorateError, stopped } from '../../base/errors.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import { fairnessOf } from '../../control/access/fairness.ts';
+import { admit } from '../../control/access/guard.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { writeValue } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
-import type { Mesh } from '../../index.ts';
-import { hasToken, readText } from '../web/requests.ts';
+import type { Mesh, Principal } from '../../index.ts';
+import { authenticate, readText } from '../web/requests.ts';
 import { IdempotencyKeys } from './idempotency.ts';
 import { Limits, type Permit } from './limits.ts';
 import { type HttpOptions, type Settings, settingsOf } from './options.ts';
-import { type Problem, problemOf, problemResponse, refusal } from './problems.ts';
+import { type Problem, problemForClients, problemOf, problemResponse, refusal } from './problems.ts';
 import { type Replies, singleResponse, streamedResponse } from './replies.ts';
 import { checkMethod, inputOfBody, inputOfQuery, operationAt, splitPath, withFields } from './routes.ts';
 
@@ -25,7 +28,7 @@ import { checkMethod, inputOfBody, inputOfQuery, operationAt, splitPath, withFie
  */
 export function httpHandler<Custom, Services>(
   mesh: Mesh<Custom, Services>,
-  options: HttpOptions,
+  options: HttpOptions = {},
 ): (request: Request) => Promise<Response> {
   const settings = settingsOf(options);
   const api = new Api(mesh as unknown as Mesh, settings); // The application's own types are irrelevant here.
@@ -34,7 +37,7 @@ export function httpHandler<Custom, Services>(
     const response =
       origin !== undefined && request.method === 'OPTIONS'
         ? new Response(null, { status: 204, headers: preflight })
-        : await api.answer(request).catch((error) => problemResponse(problemOf(error)));
+        : await api.answer(request).catch((error) => problemResponse(problemForClients(error)));
     const { headers } = response;
     headers.set('cache-control', 'no-store');
     headers.set('x-content-type-options', 'nosniff');
@@ -70,29 +73,35 @@ class Api {
   }
 
   async answer(request: Request): Promise<Response> {
-    const { token, admin } = this.#settings;
-    if (!hasToken(request.headers.get('authorization'), token)) {
-      throw refusal(401, 'NOT_PERMITTED', 'Send the token of this API: Authorization: Bearer …', { reason: 'token' });
-    }
+    const client = await authenticate(this.#mesh, request.headers.get('authorization'), this.#settings.token);
+    const admin = this.#settings.admin && client === undefined;
     const url = new URL(request.url);
     const { prefix, path } = splitPath(url.pathname, this.#settings.prefix);
     if (/[^/]\/$/.test(path)) return withoutSlash(url);
-    const permit = this.#limits.enter();
+    const permit = this.#limits.enter(client && fairnessOf(this.#mesh).enter(client, 'openRequests'));
     let operation: Operation | undefined;
     const describe = (error: unknown): Problem =>
-      problemOf(error, (text) => withFields(text, operation ?? { input: {} }));
+      (client ? problemForClients : problemOf)(error, (text) => withFields(text, operation ?? { input: {} }));
+    const over = new AbortController();
+    const unsubscribe = client?.onEnd((error) => over.abort(error));
+    const leave = (): void => {
+      unsubscribe?.();
+      permit.leave();
+    };
     try {
       if (path === 'openapi.json') {
         checkMethod(request.method, ['GET']);
         const { openApiDocument } = await import('./openapi.ts');
-        permit.leave();
+        leave();
         return Response.json(openApiDocument(prefix, admin));
       }
       operation = operationAt(path, request.method, admin);
-      const input = await this.#inputOf(request, url, operation, permit);
-      return await this.#respond(request, { operation, input, permit, describe });
+      const input = await untilAborted(this.#inputOf(request, url, operation, permit), over.signal);
+      // Before a key is stored, or its answer is repeated.
+      if (client !== undefined) admit(operation, input, client);
+      return await this.#respond(request, { operation, input, client, over, leave, describe });
     } catch (error) {
-      permit.leave();
+      leave();
       return problemResponse(describe(error));
     }
   }
@@ -117,22 +126,23 @@ class Api {
     return operation.resume && offset ? { ...input, [operation.resume.field]: offset } : input;
   }
 
-  async #respond(request: Request, { operation, input, permit, describe }: Asked): Promise<Response> {
+  async #respond(request: Request, { operation, input, client, over, leave, describe }: Asked): Promise<Response> {
     const { maxWaitMs, heartbeatMs } = this.#settings;
     const key = operation.isReading ? undefined : keyOf(request);
-    const over = new AbortController();
-    const run = (given: Input<Fields>): Replies => this.#run(operation, given, over.signal);
+    const run = (given: Input<Fields>): Replies => this.#run(operation, given, over.signal, client);
     let isReplay = false;
     const onReplay = (): void => {
       isReplay = true;
     };
     const replies =
-      key === undefined ? run(input) : this.#keysFor(input).once({ key, operation, input, run, describe, onReplay });
+      key === undefined
+        ? run(input)
+        : this.#keysFor(input).once({ key, subject: client?.subject, operation, input, run, describe, onReplay });
     const end = (): void => {
       request.signal.removeEventListener('abort', end);
       over.abort(new QuorateError('UNKNOWN_OUTCOME', 'The client has left.', { reason: 'cancelled' }));
       ignorePromise(replies.return()); // The request has ended, so there is nobody to tell of a failure.
-      permit.leave();
+      leave();
     };
     // With a key, the work goes on when the client leaves, so that its repeat finds the answer.
     if (key === undefined || operation.isStreamed) {
@@ -157,7 +167,8 @@ class Api {
     return response;
   }
 
-  async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal): Replies {
+  async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal, client: Principal | undefined): Replies {
+    signal.throwIfAborted();
     const facts = (): Facts => {
       this.#facts ??= gatherFacts(this.#mesh, {});
       return this.#facts;
@@ -165,6 +176,7 @@ class Api {
     // Gathering begins with the first operation that asks, as most handlers never need it.
     const answers = operation.run(this.#mesh, input, {
       signal,
+      client,
       get facts() {
         return facts();
       },
@@ -208,7 +220,9 @@ function withoutSlash({ pathname, search }: URL): Response {
 interface Asked {
   readonly operation: Operation;
   readonly input: Input<Fields>;
-  readonly permit: Permit;
+  readonly client: Principal | undefined;
+  readonly over: AbortController;
+  leave(): void;
   describe(error: unknown): Problem;
 }
 

@@ -27,6 +27,8 @@ interface KeyRecord {
 
 export interface KeyedRequest {
   readonly key: string;
+  /** Each subject has keys of its own. */
+  readonly subject: string | undefined;
   readonly operation: Operation;
   readonly input: Input<Fields>;
   run(input: Input<Fields>): Replies;
@@ -79,7 +81,7 @@ export class IdempotencyKeys {
 
   async *once(asked: KeyedRequest): Replies {
     const { operation, input } = asked;
-    const key = hashOf(asked.key);
+    const key = (asked.subject === undefined ? '' : `${hashOf(asked.subject)}.`) + hashOf(asked.key);
     const { timeoutMs: _, ...essence } = input;
     const request = hashOf(JSON.stringify([operation.name, tagged(essence)], sorted));
     const seen = await this.#records.get(key);

@@ -1,17 +1,15 @@
 /** Bounds what the clients of one handler make it do at once. */
+
 import { realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
+import type { Place } from '../../control/access/fairness.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import type { Settings } from './options.ts';
 import { type Refusal, refusal } from './problems.ts';
 
 /** The share of one request. */
-export interface Permit {
+export interface Permit extends Place {
   readonly share: HeapShare;
-  /** Counts a part of the body, or throws the refusal. */
-  take(bytes: number): void;
-  /** Idempotent. */
-  leave(): void;
 }
 
 const busy = (why: string, limit: keyof Settings, retryAfterMs = 1_000): Refusal =>
@@ -30,7 +28,16 @@ export class Limits {
   }
 
   /** Admits a request, or throws the refusal. */
-  enter(): Permit {
+  enter(ofSubject?: Place): Permit {
+    try {
+      return this.#enter(ofSubject);
+    } catch (error) {
+      ofSubject?.leave();
+      throw error;
+    }
+  }
+
+  #enter(ofSubject: Place | undefined): Permit {
     const { maxRequests, maxBodyBytes, requestsPerSecond } = this.#settings;
     const now = realClock.now();
     if (this.#places.size >= maxRequests) throw busy(`${maxRequests} requests are in progress`, 'maxRequests');
@@ -42,11 +49,13 @@ export class Limits {
     const permit: Permit = {
       share: new HeapShare(),
       take: (bytes) => {
+        ofSubject?.take(bytes);
         if (this.#bytes + bytes > 4 * maxBodyBytes) throw busy('Too many large bodies are in progress', 'maxBodyBytes');
         this.#bytes += bytes;
         held += bytes;
       },
       leave: () => {
+        ofSubject?.leave();
         if (this.#places.delete(permit)) this.#bytes -= held;
         permit.share.release();
       },

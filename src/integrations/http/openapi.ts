@@ -99,7 +99,7 @@ function inWords(help: string, operation: Operation): string {
 }
 
 function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
-  const { isReading, resume, audience } = operation;
+  const { isReading, resume, access } = operation;
   const operationId = path.replace(/[/-](.)/g, (_, letter: string) => letter.toUpperCase());
   const fields = Object.entries(operation.input).map(([name, field]) => ({
     name,
@@ -109,7 +109,7 @@ function pathItem(path: string, operation: Operation, schemas: Schemas): Json {
   }));
   const shared = {
     summary: inWords(operation.summary, operation),
-    tags: [audience === 'applications' ? path.split('/')[0] : 'administration'],
+    tags: [access !== 'administration' ? path.split('/')[0] : 'administration'],
     responses: { ...responsesOf(operation, schemas), default: { $ref: '#/components/responses/Problem' } },
   };
   const headers = [...(isReading ? [] : [parameter('IdempotencyKey')]), ...(resume ? [parameter('LastEventId')] : [])];

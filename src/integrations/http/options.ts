@@ -5,8 +5,11 @@ import { QuorateError } from '../../base/errors.ts';
 import { milliseconds, wholeFrom } from '../../control/field.ts';
 
 export interface HttpOptions {
-  /** The secret that every request must send as `Authorization: Bearer …`. It has at least 16 characters. */
-  readonly token: string;
+  /**
+   * A secret of at least 16 characters that allows every route, sent as `Authorization: Bearer …`. The tokens of
+   * `mesh.access` are always accepted, and without this option they are the only ones.
+   */
+  readonly token?: string;
   /**
    * What stands before `/v1/` in the paths that the handler gets, such as `/mesh`, or `''`. Each route then has only one
    * path. Default: any prefix.
@@ -33,7 +36,7 @@ export interface HttpOptions {
 }
 
 type Filled = { readonly [Name in keyof HttpOptions]-?: Exclude<HttpOptions[Name], undefined> };
-export type Settings = Omit<Filled, 'prefix'> & Pick<HttpOptions, 'prefix'>;
+export type Settings = Omit<Filled, 'prefix' | 'token'> & Pick<HttpOptions, 'prefix' | 'token'>;
 
 const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
 const aPrefix = "must be a path such as /mesh, without a slash at its end, or ''";
@@ -42,7 +45,8 @@ const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional
 const warn: Settings['onError'] = (error) => process.emitWarning(error);
 
 const entries = {
-  token: v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret)),
+  // A variable that is not set is a mistake.
+  token: v.exactOptional(v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret))),
   prefix: v.optional(v.pipe(v.string(aPrefix), v.regex(/^(\/[^/?#\s]+)*$/, aPrefix))),
   admin: v.optional(v.boolean('must be true or false'), false),
   origins: v.optional(
@@ -68,7 +72,7 @@ const names = Object.fromEntries(Object.keys(entries).map((name) => [name, true]
 /** Throws `INVALID_ARGUMENT`. The message never contains the token. */
 export function settingsOf(options: HttpOptions): Settings {
   refuseUnknown('httpHandler', options, names);
-  const parsed = v.safeParse(v.object(entries), { ...options, token: options?.token });
+  const parsed = v.safeParse(v.object(entries), { ...options });
   if (parsed.success) return parsed.output;
   const problems = parsed.issues.map((issue) => [v.getDotPath(issue), issue.message]);
   const list = problems.map((problem) => problem.join(' ')).join('; ');

@@ -1,6 +1,8 @@
 /** Errors as problem details (RFC 9457), with our codes. */
+
 import { type ErrorCode, type ErrorData, isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { describeThrown, type Thrown } from '../../base/thrown.ts';
+import { redacted } from '../../control/access/redact.ts';
 import { writeValue } from '../../control/json-form.ts';
 
 export interface Problem {
@@ -94,6 +96,8 @@ const rejections: ReadonlyMap<unknown, number> = new Map([
 ]);
 
 function statusOf({ code, data }: QuorateError): number {
+  if (code === 'NOT_PERMITTED' && data['reason'] === 'not-granted') return 403;
+  if (code === 'NOT_PERMITTED' && ['token', 'expired', 'revoked'].includes(`${data['reason']}`)) return 401;
   if (code === 'TIMED_OUT' && data['holder'] !== undefined) return 409;
   return (code === 'REJECTED' ? rejections.get(data['reason']) : undefined) ?? statuses[code] ?? 500;
 }
@@ -107,6 +111,10 @@ export function problemOf(error: unknown, reword: (message: string) => string = 
   const status = statusOf(error);
   return { ...problem(status, error.code, status === 424 ? message : reword(message), data), cause };
 }
+
+/** Describes an error to a stranger, or to a client with a grant. */
+export const problemForClients: typeof problemOf = (error, reword) =>
+  problemOf(error instanceof Refusal ? error : redacted(error), reword);
 
 export function problemResponse(found: Problem): Response {
   const { status, data } = found;

@@ -1,7 +1,9 @@
 /** The routes of the table of operations, and the input of a request. */
+
 import * as v from 'valibot';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { guarded } from '../../control/access/guard.ts';
 import type { Field } from '../../control/field.ts';
 import { withoutInternals } from '../../control/internal-names.ts';
 import { jsonFault } from '../../control/json-faults.ts';
@@ -22,15 +24,15 @@ const forHttp = (operation: Operation): Operation => ({
 const routes: ReadonlyMap<string, Operation> = new Map(
   Object.values(operationsByHeading)
     .flat()
-    .filter(({ audience }) => audience !== 'local')
+    .filter(({ access }) => access !== 'local')
     .map((operation) => [
       (operation.route ?? operation.name).replaceAll(' ', '/'),
-      withoutInternals(forHttp(operation)),
+      guarded(withoutInternals(forHttp(operation))),
     ]),
 );
 
 export const servedRoutes = (admin: boolean): (readonly [path: string, operation: Operation])[] =>
-  [...routes].filter(([, { audience }]) => admin || audience === 'applications');
+  [...routes].filter(([, { access }]) => admin || access !== 'administration');
 
 const firstWords = new Set([...routes.keys(), 'openapi.json'].map((path) => path.split('/')[0]));
 
@@ -55,7 +57,7 @@ export function operationAt(path: string, method: string, admin: boolean): Opera
     );
     throw refusal(404, 'NOT_FOUND', `There is no such route${meant}. /v1/openapi.json lists all.`, { reason: 'route' });
   }
-  if (!admin && operation.audience !== 'applications') {
+  if (!admin && operation.access === 'administration') {
     const detail = `/v1/${path} is for administration. Allow it with --http-admin, or with the option admin.`;
     throw refusal(403, 'NOT_PERMITTED', detail, { reason: 'administration' });
   }

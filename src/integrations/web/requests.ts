@@ -1,15 +1,32 @@
 /** What `fetch` handlers share: checking a bearer token, and reading a body of bounded size. */
+
 import { isAscii } from 'node:buffer';
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { measureJson } from '../../control/json-size.ts';
+import type { Mesh, Principal } from '../../index.ts';
 import type { HeapShare } from './heap-share.ts';
+
+const bearerIn = (authorization: string | null | undefined): string | undefined =>
+  /^bearer +(.+)$/i.exec(authorization ?? '')?.[1];
 
 /** Reports whether an `Authorization` header carries this bearer token. Compares in constant time. */
 export function hasToken(authorization: string | null | undefined, token: string): boolean {
-  const given = /^bearer +(.+)$/i.exec(authorization ?? '')?.[1];
+  const given = bearerIn(authorization);
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
   return given !== undefined && timingSafeEqual(digest(given), digest(token));
+}
+
+/** Resolves with the client of a request, or with undefined if it has the server's own token. Rejects like `access.verify`. */
+export async function authenticate(
+  { access }: Pick<Mesh, 'access'>,
+  authorization: string | null | undefined,
+  ownToken: string | undefined,
+): Promise<Principal | undefined> {
+  if (ownToken !== undefined && hasToken(authorization, ownToken)) return undefined;
+  const token = bearerIn(authorization);
+  if (token?.includes('.')) return access.verify(token);
+  throw new QuorateError('NOT_PERMITTED', 'Send the token of this API: Authorization: Bearer …', { reason: 'token' });
 }
 
 export interface BodyLimits {

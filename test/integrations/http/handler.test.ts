@@ -24,7 +24,7 @@ async function hanging() {
 }
 
 describe('access', () => {
-  it.each([undefined, {}, { token: 'a-short-secret' }, { token, origins: ['*'] }, { token, maxRequest: 1 }])(
+  it.each([{ token: undefined }, { token: 'a-short-secret' }, { token, origins: ['*'] }, { token, maxRequest: 1 }])(
     'refuses the options %j, and shows no token',
     (options) => {
       expect(() => httpHandler(mesh, options as never)).toThrow(

@@ -153,6 +153,6 @@ it('has tried every operation for applications, and each has a route of its own'
   expect(routes.map(([path]) => path).filter((path) => !succeeded.has(path) && !ofLeases.test(path))).toEqual([]);
   expect(routes.filter(([, { reply }]) => reply === undefined)).toEqual([]);
   const all = Object.values(operationsByHeading).flat();
-  expect(servedRoutes(true)).toHaveLength(all.filter(({ audience }) => audience !== 'local').length);
-  expect(all.filter(({ isAboutNode, audience }) => isAboutNode && audience !== 'local')).toEqual([]);
+  expect(servedRoutes(true)).toHaveLength(all.filter(({ access }) => access !== 'local').length);
+  expect(all.filter(({ isAboutNode, access }) => isAboutNode && access !== 'local')).toEqual([]);
 });

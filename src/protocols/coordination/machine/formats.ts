@@ -31,6 +31,8 @@ export interface Features {
   readonly dropsBlank: boolean;
   /** The deletion of an agent voids the saves that did not know of it. */
   readonly deletionMarks: boolean;
+  /** Keys and revocations are stored beyond the quota, so that a client which has filled it can be revoked. */
+  readonly accessReserve: boolean;
   /** The replies to a silent client are dropped, so that checkpoints do not keep deleted data. */
   readonly expiresReplies: boolean;
   /** The alarms that have failed for good are listed. */
@@ -41,6 +43,7 @@ const inFormat6: Features = {
   stamps: false,
   blockers: false,
   dropsBlank: false,
+  accessReserve: false,
   deletionMarks: false,
   expiresReplies: false,
   failedAlarms: false,
@@ -49,6 +52,7 @@ const inFormat7: Features = {
   stamps: true,
   blockers: true,
   dropsBlank: true,
+  accessReserve: true,
   deletionMarks: true,
   expiresReplies: true,
   failedAlarms: true,

@@ -110,7 +110,7 @@ export class RowMachine {
         this.#values.release(client, value, this.#entry(this.#values.name, client)[1]);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
       if (store.totals.bytes <= used || this.#isQuotaWaived) return answer;
-      const limit = limitFor(reducer.quotaClassOf(command), store.totals, () =>
+      const limit = limitFor(reducer.quotaClassOf(command, featuresOf(this.format)), store.totals, () =>
         bytesOfNode(store.reader, store.totals, client),
       );
       isRefused = store.totals.bytes > limit;

@@ -73,7 +73,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   readonly renewal?: Command['kind'];
   /** Lets sessions attach the holdings, where a process may have many. */
   readonly leases?: Leases<Command>;
-  quotaClassOf(command: Command): QuotaClass;
+  quotaClassOf(command: Command, features: Features): QuotaClass;
   apply(command: Command, context: RowCommandContext): Answer;
   query(query: Query, rows: RowReader): Answer;
   /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */

@@ -2,9 +2,11 @@
  * Maps with versioned entries. A version is the token of the change that wrote the entry. So it is never reused, even
  * for a key that is deleted and created again. Each event names the map's previous change, so listeners detect gaps.
  */
+
 import * as v from 'valibot';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
 import { type Answer, done } from '../../machine/context.ts';
+import type { Features } from '../../machine/formats.ts';
 import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from '../../machine/row-reducer.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
@@ -46,13 +48,16 @@ export const entries = table<readonly [map: string, key: string], Entry>('map.en
 /** An empty map is kept, so that listeners can verify that they missed nothing. */
 export const lastChange = table<[map: string], number>('map.last');
 
+export const accessMap = 'quorate/access';
+
 export class MapReducer implements RowReducer<MapCommand, MapQuery> {
   readonly name = 'map';
   readonly commands = mapCommand;
   readonly queries = mapQuery;
 
-  quotaClassOf({ kind }: MapCommand): QuotaClass {
-    return kind === 'map.set' ? 'new' : 'end';
+  quotaClassOf({ kind, name }: MapCommand, { accessReserve }: Features): QuotaClass {
+    if (kind !== 'map.set') return 'end';
+    return accessReserve && name === accessMap ? 'open' : 'new';
   }
 
   apply(command: MapCommand, context: RowCommandContext): Answer {

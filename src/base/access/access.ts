@@ -1,0 +1,119 @@
+/** Access for clients: programs and pages that are not members, and may do only what they were granted. */
+
+type OfRuns = 'read' | 'approve' | 'signal' | 'cancel' | 'manage';
+type OfData = 'read' | 'write' | 'manage';
+
+/** What can be granted on each resource. `manage` includes all other verbs. */
+export interface Verbs {
+  /** `read` covers the agent's published state and its streams. The verbs of runs apply to its durable calls. */
+  agents: 'call' | OfRuns;
+  /** The verbs of runs apply to those that the subject has started. */
+  workflows: 'start' | OfRuns;
+  /** By id. With `start`, a client chooses such an id for a run of a workflow that it may start. */
+  runs: 'start' | OfRuns;
+  /** By queue. `read`, `approve` and `cancel` apply to the tasks that the subject has added. */
+  tasks: 'add' | 'read' | 'approve' | 'cancel' | 'work' | 'manage';
+  streams: OfData;
+  maps: OfData;
+  counters: OfData;
+  variables: OfData;
+  documents: OfData;
+  /** Locks by name, and claims by path. */
+  locks: 'hold' | 'read' | 'manage';
+}
+
+export type Resource = keyof Verbs;
+
+/** A string is one exact name. No character is a wildcard, so a user's name can be part of it. */
+export type Permission<Of extends Resource = Resource> =
+  | string
+  | (({ readonly name: string } | { readonly prefix: string }) & {
+      /** Default: `read`, with the resource's `call`, `start`, `add`, `write` or `hold`. */
+      readonly can?: readonly Verbs[Of][];
+      /** The methods that may be called. Default: all. */
+      readonly methods?: Of extends 'agents' ? readonly string[] : never;
+    });
+
+/** For all tokens of one subject together, on each node. */
+export interface ClientLimits {
+  /** Default 100. After a quiet time, ten times as many may come at once. */
+  readonly requestsPerSecond: number;
+  /** Default 32. */
+  readonly connections: number;
+  /** Requests in progress, including open streams and watches. Default 256. */
+  readonly openRequests: number;
+  /** The size of one request. All in progress may have four times as much. Default: 8 MiB. */
+  readonly maxBytes: number;
+}
+
+export type Permissions = { readonly [Of in Resource]?: readonly Permission<Of>[] };
+
+export interface AccessGrant extends Permissions {
+  /** Who the client is, such as the id of a user. Handlers and approvals get it. */
+  readonly subject: string;
+  readonly limits?: Partial<ClientLimits>;
+}
+
+/** One thing that a client wants to do. */
+export type Need = {
+  [Of in Resource]: {
+    readonly verb: Verbs[Of];
+    readonly resource: Of;
+    /** `''` stands for all names, and undefined for at least one. */
+    readonly name: string | undefined;
+    /** The method of an agent, or the key of a task. */
+    readonly part?: string | undefined;
+  };
+}[Resource];
+
+/** The holder of a valid token. */
+export interface Principal {
+  readonly subject: string;
+  /** Milliseconds since 1970. */
+  readonly expiresAt: number;
+  readonly limits: ClientLimits;
+  may(need: Need): boolean;
+  /**
+   * Calls the listener once, with the error of `verify`, when the token stops being valid. That is never before this
+   * returns. Returns a function that unsubscribes.
+   */
+  onEnd(listener: (error: Error) => void): () => void;
+}
+
+export interface IdentityProvider {
+  /** The URL of its JSON Web Key Set, or that set. */
+  readonly jwks: string | URL | { readonly keys: readonly object[] };
+  /** The claims `iss` and `aud` that its tokens must have. They also need `iat` and `exp`. */
+  readonly issuer: string;
+  readonly audience: string;
+  /** Returns the grant for the verified claims of a token, or undefined to refuse it. */
+  grant(claims: TokenClaims): AccessGrant | undefined | Promise<AccessGrant | undefined>;
+}
+
+export interface TokenClaims extends Readonly<Record<string, unknown>> {
+  readonly sub: string;
+}
+
+export interface Access {
+  /**
+   * Returns a token that every node accepts. `expiresInMs` is an hour by default, and at most 366 days.
+   *
+   * @example
+   * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
+   */
+  grant(grant: AccessGrant & { readonly expiresInMs?: number }): Promise<string>;
+  /**
+   * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired` or
+   * `revoked`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s.
+   */
+  verify(token: string): Promise<Principal>;
+  /** Ends one token, or all that a subject has got so far, and their connections on every node. */
+  revoke(what: { readonly token: string } | { readonly subject: string }): Promise<void>;
+  /**
+   * Makes every process sign with a new key. Earlier tokens end after `graceMs`, and by default when they expire. With
+   * `node`, it applies only to the keys of that node.
+   */
+  rotateSigningKey(options?: { readonly graceMs?: number; readonly node?: string }): Promise<void>;
+  /** Makes this process accept the tokens of an identity provider too. A later call for the same issuer replaces it. */
+  trust(provider: IdentityProvider): void;
+}

@@ -1,0 +1,106 @@
+/** What a grant allows. This is the one check of every transport. Names are compared as they are, code unit by code unit. */
+import * as v from 'valibot';
+import { oneOf, text, wholeFrom } from '../checks/arguments.ts';
+import type { AccessGrant, ClientLimits, Need, Permission, Resource, Verbs } from './access.ts';
+import { agentInIds, agentOfRun, prefixOfSubject, workflowOfRun } from './owned-ids.ts';
+
+const ofRuns = ['read', 'approve', 'signal', 'cancel', 'manage'] as const;
+const ofData = ['read', 'write', 'manage'] as const;
+
+export const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
+  agents: ['call', ...ofRuns],
+  workflows: ['start', ...ofRuns],
+  runs: ['start', ...ofRuns],
+  tasks: ['add', 'read', 'approve', 'cancel', 'work', 'manage'],
+  streams: ofData,
+  maps: ofData,
+  counters: ofData,
+  variables: ofData,
+  documents: ofData,
+  locks: ['hold', 'read', 'manage'],
+};
+const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'hold'];
+
+export const defaultLimits: ClientLimits = {
+  requestsPerSecond: 100,
+  connections: 32,
+  openRequests: 256,
+  maxBytes: 8 * 2 ** 20,
+};
+
+const name = text(1_024);
+const count = v.optional(wholeFrom(1, 1e9));
+
+function permissionsOf(resource: Resource): v.GenericSchema {
+  const detailed = v.pipe(
+    v.strictObject({
+      name: v.optional(name),
+      prefix: v.optional(v.union([v.literal(''), name], 'must be a well-formed string')),
+      can: v.optional(v.array(oneOf(...verbs[resource]))),
+      methods: v.optional(resource === 'agents' ? v.array(v.string()) : v.never('is only for agents')),
+    }),
+    v.check((given) => (given.name === undefined) !== (given.prefix === undefined), 'must have a name or a prefix'),
+  );
+  const one = v.lazy((given) => (typeof given === 'string' ? name : detailed));
+  return v.optional(v.array(one, 'must be a list of names, or of { name or prefix, can }'));
+}
+
+export const subjectSchema = text(256);
+export const grantEntries = {
+  subject: subjectSchema,
+  limits: v.optional(
+    v.strictObject({
+      requestsPerSecond: count,
+      connections: count,
+      openRequests: count,
+      maxBytes: v.optional(wholeFrom(1_024, 128 * 2 ** 20)),
+    }),
+  ),
+  ...(Object.fromEntries(Object.keys(verbs).map((of) => [of, permissionsOf(of as Resource)])) as Record<
+    Resource,
+    v.GenericSchema
+  >),
+};
+
+interface Rule {
+  readonly name?: string | undefined;
+  readonly prefix?: string | undefined;
+  readonly can?: readonly string[] | undefined;
+  readonly methods?: readonly string[] | undefined;
+}
+
+/** Returns the rules that give a verb on a name. `written` turns an exact name into the form that `wanted` has. */
+function rulesFor(
+  permissions: readonly Permission[] = [],
+  verb: string,
+  wanted: string | undefined,
+  written: (name: string) => string = String,
+): Rule[] {
+  return permissions
+    .map((given): Rule => (typeof given === 'string' ? { name: given } : given))
+    .filter(({ name: exact = '', prefix, can = usualVerbs }) => {
+      if (!can.includes(verb) && !can.includes('manage')) return false;
+      return wanted === undefined || (prefix === undefined ? wanted === written(exact) : wanted.startsWith(prefix));
+    });
+}
+
+export function allows(grant: AccessGrant, { verb, resource, name: wanted, part = '' }: Need): boolean {
+  const rules = rulesFor(grant[resource], verb, wanted);
+  if (verb === 'call') {
+    const method = part.replace(/\.start$/, '');
+    return rules.some(({ methods }) => methods?.includes(method) ?? true);
+  }
+  if (resource === 'tasks' && verb !== 'add' && verb !== 'work' && !part.startsWith(prefixOfSubject(grant.subject)))
+    return rules.some(({ can }) => can?.includes('manage'));
+  if (rules.length > 0 || wanted === undefined || verb === 'start') return rules.length > 0;
+
+  const onOwner = (of: Resource, owner: string | undefined, written?: typeof agentInIds): boolean =>
+    Boolean(owner) && rulesFor(grant[of], verb, owner, written).length > 0;
+  if (resource === 'runs')
+    return (
+      onOwner('agents', agentOfRun(wanted), agentInIds) || onOwner('workflows', workflowOfRun(grant.subject, wanted))
+    );
+  // Only an id with a key counts: an agent 'answers' that all users call must not open each stream 'answers/…'.
+  const agent = wanted.slice(0, Math.max(0, wanted.lastIndexOf('/')));
+  return resource === 'streams' && verb === 'read' && agent.includes('/') && onOwner('agents', agent);
+}

@@ -1,0 +1,40 @@
+/**
+ * The ids of runs and tasks that name their owner: an agent, or the subject of a client. So any process can find them by
+ * their key, and a grant is checked without asking the validators. Users keep these ids.
+ */
+import { createHash } from 'node:crypto';
+import type { AgentId } from '../value.ts';
+
+const maxAgentLength = 120;
+
+const digestOf = (text: string): string => `~${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+const short = (text: string): string => (/^[\w.@-]{1,40}$/.test(text) ? text : digestOf(text));
+
+/** Returns an agent as the ids of its runs have it. A shortened one is longer than any other. */
+export const agentInIds = (agent: AgentId): string =>
+  agent.length <= maxAgentLength ? agent : agent.slice(0, 100).toWellFormed() + digestOf(agent);
+
+/** No two durable calls share an id: the last part has one colon and no slash. */
+export const runIdOf = (agent: AgentId, method: string, key: string): string =>
+  `${agentInIds(agent)}/${short(method)}:${short(key)}`;
+
+/** Returns the `agentInIds` of a durable call, or undefined for another run. */
+export function agentOfRun(id: string): string | undefined {
+  const slash = id.lastIndexOf('/');
+  return id.indexOf('/') < slash && /^[^:]+:[^:]+$/.test(id.slice(slash + 1)) ? id.slice(0, slash) : undefined;
+}
+
+/** How the keys of a subject's tasks and the ids of its runs begin. No prefix begins with another. */
+export const prefixOfSubject = (subject: string): string => `~${short(subject)}:`;
+
+export const taskKeyOf = (subject: string, key: string): string =>
+  key.startsWith(prefixOfSubject(subject)) ? key : prefixOfSubject(subject) + key;
+
+export const clientRunIdOf = (subject: string, workflow: string, key: string): string =>
+  `${prefixOfSubject(subject)}${short(key)}:${workflow}`;
+
+/** Returns the workflow of a run that this subject has started, or undefined for another run. */
+export function workflowOfRun(subject: string, id: string): string | undefined {
+  const prefix = prefixOfSubject(subject);
+  return id.startsWith(prefix) ? /^[^:]+:(.+)$/s.exec(id.slice(prefix.length))?.[1] : undefined;
+}

@@ -1,0 +1,16 @@
+/** A page serves no clients. */
+import type { Access } from '../../../base/access/access.ts';
+import { QuorateError } from '../../../base/errors.ts';
+
+function trust(): never {
+  throw new QuorateError('NOT_PERMITTED', "A page has no mesh.access. Use it in a server's process.");
+}
+const refuse = async (): Promise<never> => trust();
+
+export const accessOver = (): Access => ({
+  grant: refuse,
+  verify: refuse,
+  revoke: refuse,
+  rotateSigningKey: refuse,
+  trust,
+});

@@ -1,0 +1,87 @@
+/** Counts what each subject uses of one node, over all transports and tokens. */
+import { LRUCache } from 'lru-cache';
+import type { ClientLimits, Principal } from '../../base/access/access.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { type Clock, realClock } from '../../base/runtime/clock.ts';
+import { TokenBucket } from '../../base/runtime/token-bucket.ts';
+import type { Mesh } from '../../node/mesh.ts';
+
+/** What one connection or request holds. */
+export interface Place {
+  /** Counts bytes of the request. Throws `PAYLOAD_TOO_LARGE` or `RATE_LIMITED`. */
+  take(bytes: number): void;
+  /** Idempotent. */
+  leave(): void;
+}
+
+type Counted = 'connections' | 'openRequests';
+type Client = Pick<Principal, 'subject' | 'limits'>;
+
+const burstSeconds = 10;
+
+function beyond({ limits }: Client, limit: keyof ClientLimits, retryAfterMs = 1_000): QuorateError {
+  const text = `This subject has reached its limit '${limit}' of ${limits[limit]}. Nothing was done: try again later, or ask for a grant with higher limits.`;
+  return new QuorateError('RATE_LIMITED', text, { reason: 'client-limit', limit, retryAfterMs });
+}
+
+export class Fairness {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #open = new Map<string, Record<Counted | 'bytes', number>>();
+  /** They outlast connections, so that connecting again gives no fresh burst. */
+  readonly #rates = new LRUCache<string, TokenBucket>({ max: 50_000 });
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  /** Counts one message against the rate. Throws `RATE_LIMITED`. */
+  pace(client: Client): void {
+    const [rate, now] = [client.limits.requestsPerSecond, this.#clock.now()];
+    const capacity = rate * burstSeconds;
+    let bucket = this.#rates.get(client.subject);
+    if (bucket === undefined) {
+      bucket = new TokenBucket({ rate, capacity, tokens: capacity, now });
+      this.#rates.set(client.subject, bucket);
+    }
+    bucket.reshape(rate, capacity, now);
+    if (!bucket.take(1, now)) throw beyond(client, 'requestsPerSecond', Math.ceil(bucket.waitMs(1, 0, now)));
+  }
+
+  /** Admits a connection or a request. Throws `RATE_LIMITED`. */
+  enter(client: Client, what: Counted): Place {
+    const { subject, limits } = client;
+    const used = this.#open.get(subject) ?? { connections: 0, openRequests: 0, bytes: 0 };
+    if (used[what] >= limits[what]) throw beyond(client, what);
+    this.pace(client);
+    this.#open.set(subject, used);
+    used[what] += 1;
+    let held: number | undefined = 0;
+    return {
+      take(bytes) {
+        if (held === undefined) return;
+        if (held + bytes > limits.maxBytes) {
+          const text = `This request is too large: its grant allows ${limits.maxBytes} bytes. Send less, or ask for a higher 'maxBytes'.`;
+          throw new QuorateError('PAYLOAD_TOO_LARGE', text, { limit: limits.maxBytes });
+        }
+        if (used.bytes + bytes > 4 * limits.maxBytes) throw beyond(client, 'maxBytes');
+        held += bytes;
+        used.bytes += bytes;
+      },
+      leave: () => {
+        if (held === undefined) return;
+        used[what] -= 1;
+        used.bytes -= held;
+        held = undefined;
+        if (used.connections + used.openRequests === 0) this.#open.delete(subject);
+      },
+    };
+  }
+}
+
+const byNode = new WeakMap<Mesh['access'], Fairness>();
+
+export function fairnessOf({ access }: Pick<Mesh, 'access'>): Fairness {
+  const fairness = byNode.get(access) ?? new Fairness(realClock);
+  byNode.set(access, fairness);
+  return fairness;
+}

@@ -1,0 +1,64 @@
+/** Keeps a client within its grant. Every transport passes through here. */
+import type { Need, Principal } from '../../base/access/access.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AccessRule } from '../access-rule.ts';
+import type { Fields, Input, Operation } from '../operation.ts';
+
+const notGranted = (text: string, need?: Need): QuorateError =>
+  new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', ...(need && { need: { ...need } }) });
+
+/** Throws `NOT_PERMITTED`. The error is the same whether or not the thing exists. */
+export function demand(client: Principal, need: Need): void {
+  if (client.may(need)) return;
+  const { verb, resource, name, part } = need;
+  const what = name === undefined ? `any ${resource}` : name === '' ? `all ${resource}` : `'${name}' of ${resource}`;
+  const next = name === '' ? 'Name what you want, or ask' : 'Ask';
+  throw notGranted(
+    `This token does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant whose 'can' has that verb.`,
+    need,
+  );
+}
+
+function ruleOf({ name, route = name, access }: Operation): AccessRule<Input<Fields>> {
+  if (typeof access === 'object') return access;
+  throw notGranted(`'${route}' is for administration, which no grant allows.`);
+}
+
+/** Returns the input that the operation gets for this client, or throws `NOT_PERMITTED`. */
+export function admit(operation: Operation, given: Input<Fields>, client: Principal): Input<Fields> {
+  const rule = ruleOf(operation);
+  if (given['scope'] === 'zone') throw notGranted("A grant has whole names. In place of scope, use 'zone/ZONE/NAME'.");
+  const input = rule.confine?.(given, client) ?? given;
+  for (const need of rule.needs(input)) demand(client, need);
+  return input;
+}
+
+/** Returns the operation with a `run` that checks the `client` of its context, and shows it only what is granted. */
+export function guarded(operation: Operation): Operation {
+  return {
+    ...operation,
+    run(mesh, given, context) {
+      const { client } = context;
+      if (client === undefined) return operation.run(mesh, given, context);
+      const input = admit(operation, given, client);
+      const { needsFor, hidden = [] } = ruleOf(operation);
+      if (needsFor === undefined && hidden.length === 0) return operation.run(mesh, input, context);
+      // A list that is cut before it is filtered would tell how many items others have.
+      const { limit, ...unlimited } = input;
+      const shown = (answer: unknown): unknown => {
+        if (!Array.isArray(answer)) return answer && without(answer, hidden);
+        const items = answer.filter((item) => needsFor?.(item).every((need) => client.may(need)) ?? true);
+        return items.slice(0, limit as number | undefined).map((item) => without(item, hidden));
+      };
+      const answers = operation.run(mesh, needsFor ? unlimited : input, context);
+      return answers instanceof Promise ? answers.then(shown) : mapped(answers, shown);
+    },
+  };
+}
+
+const without = (answer: object, fields: readonly string[]): object =>
+  Object.fromEntries(Object.entries(answer).filter(([field]) => !fields.includes(field)));
+
+async function* mapped(all: AsyncIterable<unknown>, change: (one: unknown) => unknown): AsyncGenerator<unknown, void> {
+  for await (const one of all) yield change(one);
+}

@@ -1,0 +1,79 @@
+/** The rules for runs and tasks. Users share a workflow or a queue, so what a client starts gets an id with its subject. */
+import { randomUUID } from 'node:crypto';
+import type { Need, Principal, Verbs } from '../../base/access/access.ts';
+import { clientRunIdOf, taskKeyOf } from '../../base/access/owned-ids.ts';
+import { allNames, needs } from '../access-rule.ts';
+import { readLeaseId } from '../leases/lease.ts';
+import { demand } from './guard.ts';
+
+/** They name other workflows and runs. */
+const hidden = ['reason', 'defined', 'parent', 'rerunOf', 'rerunAs'];
+
+export const onRun = (verb: Verbs['runs']) => ({ ...needs(verb, 'runs', 'id'), hidden });
+
+export const listingRuns = {
+  hidden,
+  needs: ({ agent }: { readonly agent?: string }): [Need] => [
+    { verb: 'read', resource: agent ? 'agents' : 'runs', name: agent ?? allNames },
+  ],
+};
+
+export const startingRun = {
+  ...needs('start', 'workflows', 'workflow'),
+  hidden,
+  confine<Input extends { readonly workflow: string; readonly id?: string }>(input: Input, client: Principal): Input {
+    const { workflow, id = randomUUID() } = input;
+    const isGranted = client.may({ verb: 'start', resource: 'runs', name: id });
+    return { ...input, id: isGranted ? id : clientRunIdOf(client.subject, workflow, id) };
+  },
+};
+
+export const rerunning = {
+  hidden,
+  needs: ({ id, as }: { readonly id: string; readonly as?: string }): [Need, ...Need[]] => [
+    { verb: 'manage', resource: 'runs', name: id },
+    ...(as === undefined ? [] : [{ verb: 'start', resource: 'runs', name: as } as const]),
+  ],
+};
+
+interface OfTasks {
+  readonly queue: string;
+  readonly key?: string;
+  readonly keys?: readonly string[];
+  readonly after?: readonly string[];
+}
+
+const managing = (name: string): Need => ({ verb: 'manage', resource: 'tasks', name });
+
+function withOwnKeys<Input extends OfTasks>(input: Input, client: Principal): Input {
+  const { queue, key, keys, after } = input;
+  if (client.may(managing(queue))) return input;
+  const own = (given: string): string => taskKeyOf(client.subject, given);
+  const lists = { ...(keys && { keys: keys.map(own) }), ...(after && { after: after.map(own) }) };
+  return { ...input, ...lists, ...(key !== undefined && { key: own(key) }) };
+}
+
+export const onTasks = (verb: Verbs['tasks'], field: 'key' | 'keys') => ({
+  ...needs(verb, 'tasks', 'queue', field),
+  confine: withOwnKeys,
+});
+
+/** The subject is the group of its tasks. So users take turns, and the worker knows who asked. */
+export const addingTask = {
+  ...needs('add', 'tasks', 'queue'),
+  confine<Input extends OfTasks>(input: Input, client: Principal): Input {
+    if (['group', 'priority', 'attempts', 'backoffMs'].some((field) => field in input))
+      demand(client, managing(input.queue));
+    if (client.may(managing(input.queue))) return input;
+    return withOwnKeys({ key: randomUUID(), ...input, group: client.subject }, client);
+  },
+};
+
+/** The id of a lease is a secret of its holder. Its queue is not, and must be granted. */
+export const onLease = {
+  needs({ lease }: { readonly lease: string }): [Need] {
+    const { queue, scope } = readLeaseId(lease);
+    if (queue === undefined) return [{ verb: 'hold', resource: 'locks', name: undefined }];
+    return [{ verb: 'work', resource: 'tasks', name: scope === 'zone' ? allNames : queue }];
+  },
+};

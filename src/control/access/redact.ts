@@ -1,0 +1,55 @@
+/**
+ * The errors that a client with a grant gets. Those of members suggest similar names, and say who holds a lock or fills
+ * the storage. So a client's error is built anew, and has only what is listed here.
+ */
+import { warnUnless } from '../../base/catching.ts';
+import { type ErrorCode, isQuorateError, QuorateError } from '../../base/errors.ts';
+
+/** Their messages speak only of the request, and of the thing that it names. */
+const ofTheRequest: ReadonlySet<string> = new Set([
+  ...['INVALID_ARGUMENT', 'INVALID_CRITERIA', 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'OUT_OF_RANGE', 'GRANT_LOST'],
+  ...['not-granted', 'token', 'expired', 'revoked', 'client-limit', 'no-such-method', 'invalid-message', 'ended'],
+]);
+const keptData = ['reason', 'retryAfterMs', 'afterMs', 'state', 'version'];
+const ofApplication: ReadonlySet<ErrorCode> = new Set(['HANDLER_FAILED', 'WORKFLOW_FAILED']);
+
+const texts: Partial<Record<ErrorCode, string>> = {
+  NOT_FOUND: 'That does not exist, or no longer does. Check the name.',
+  NO_MATCH: 'No agent matches. Check the criteria.',
+  ALREADY_EXISTS: 'That key or id was used with another input. Use a new one.',
+  CONFLICT: 'That has changed meanwhile. Read it again, and repeat the request.',
+  NOT_PERMITTED: 'That is not possible in its present state. Read its status.',
+  NOT_DELIVERED: 'The agent was not reached, so nothing was done. Check its id, or try again.',
+  REJECTED: 'The agent did not take the message, so nothing was done. Check its id, or try again.',
+  TIMED_OUT: 'That did not happen in time. Ask again, or raise timeoutMs.',
+  UNKNOWN_OUTCOME: 'No answer came, and the request may have had its effect. Find out before you repeat it.',
+  RATE_LIMITED: 'There are too many requests, so nothing was done. Try again later.',
+  LIMIT_EXCEEDED: "The server has no room for this. Tell the server's operator.",
+  HANDLER_FAILED: "It failed on the server. The server's log has the cause.",
+  WORKFLOW_FAILED: 'The run has failed, or was cancelled. Read its status.',
+};
+const otherwise = "The server cannot do this now. Try again later, or tell the server's operator.";
+
+export function redacted(error: unknown): Error {
+  if (!isQuorateError(error)) {
+    warnUnless("a client's request", DOMException)(error);
+    return new Error(texts.HANDLER_FAILED);
+  }
+  const { code, data, message } = error;
+  const isSafe = ofTheRequest.has(code) || ofTheRequest.has(`${data['reason']}`);
+  if (isSafe) return new QuorateError(code, message, data);
+  const kept = Object.fromEntries(keptData.flatMap((name) => (data[name] === undefined ? [] : [[name, data[name]]])));
+  // It decides the status of HTTP.
+  if (data['holder'] !== undefined) kept['holder'] = true;
+  const cause = ofApplication.has(code) ? thrownByApplication(error.cause) : undefined;
+  return new QuorateError(code, cause?.message ?? texts[code] ?? otherwise, kept, cause && { cause });
+}
+
+/** Keeps the name, message and code. An error of the mesh may be about any agent that the application has called. */
+function thrownByApplication(thrown: unknown): Error | undefined {
+  if (isQuorateError(thrown))
+    return new QuorateError(thrown.code, texts[thrown.code] ?? (texts.HANDLER_FAILED as string));
+  if (!(thrown instanceof Error)) return undefined;
+  const { name, message, code } = thrown as Error & { readonly code?: unknown };
+  return Object.assign(new Error(message), { name }, typeof code === 'string' && { code });
+}

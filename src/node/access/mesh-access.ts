@@ -1,0 +1,35 @@
+/** `mesh.access`. Its code is loaded when it is first used, since many nodes have no clients. */
+import * as v from 'valibot';
+import type { Access, IdentityProvider } from '../../base/access/access.ts';
+import { checkCall, custom, functionOf, text } from '../../base/checks/arguments.ts';
+import type { Authority, AuthorityParts } from './authority.ts';
+
+const providerArguments = v.object({
+  jwks: custom((given) => {
+    if (v.is(v.object({ keys: v.array(v.object({})) }), given)) return undefined;
+    const url = typeof given === 'string' || given instanceof URL ? URL.parse(`${given}`) : null;
+    const isLocal = url?.protocol === 'http:' && ['localhost', '127.0.0.1', '[::1]'].includes(url.hostname);
+    return url?.protocol === 'https:' || isLocal ? undefined : 'must be an https URL, or an object with keys';
+  }),
+  issuer: v.pipe(text(1_024), v.notValue('quorate', "must not be 'quorate', which the mesh's own tokens have")),
+  audience: text(1_024),
+  grant: functionOf(),
+});
+
+export function accessOver(parts: AuthorityParts): Access {
+  const providers = new Map<string, IdentityProvider>();
+  let loading: Promise<Authority> | undefined;
+  const authority = (): Promise<Authority> => {
+    loading ??= import('./authority.ts').then((loaded) => new loaded.Authority(parts, providers));
+    return loading;
+  };
+  return {
+    grant: async (grant) => (await authority()).grant(grant),
+    verify: async (token) => (await authority()).verify(token),
+    revoke: async (what) => (await authority()).revoke(what),
+    rotateSigningKey: async (options) => (await authority()).rotateSigningKey(options),
+    trust(provider) {
+      providers.set(checkCall('trust', providerArguments, provider).issuer, provider);
+    },
+  };
+}
