@@ -1,7 +1,7 @@
 /** The rules for runs and tasks. Users share a workflow or a queue, so what a client starts gets an id with its subject. */
 import { randomUUID } from 'node:crypto';
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
-import { clientRunIdOf, taskKeyOf } from '../../base/access/owned-ids.ts';
+import { agentOfRun, clientRunIdOf, taskKeyOf, workflowOfRun } from '../../base/access/owned-ids.ts';
 import { allNames, needs } from '../access-rule.ts';
 import { readLeaseId } from '../leases/lease.ts';
 import { demand } from './guard.ts';
@@ -28,12 +28,16 @@ export const startingRun = {
   },
 };
 
+/** A rerun has the owner of its original, so that the client can follow it. */
 export const rerunning = {
-  hidden,
-  needs: ({ id, as }: { readonly id: string; readonly as?: string }): [Need, ...Need[]] => [
-    { verb: 'manage', resource: 'runs', name: id },
-    ...(as === undefined ? [] : [{ verb: 'start', resource: 'runs', name: as } as const]),
-  ],
+  ...onRun('manage'),
+  confine<Input extends { readonly id: string; readonly as?: string }>(input: Input, client: Principal): Input {
+    const { id, as } = input;
+    if (as !== undefined) demand(client, { verb: 'start', resource: 'runs', name: as });
+    const workflow = workflowOfRun(client.subject, id);
+    if (workflow !== undefined) return { as: clientRunIdOf(client.subject, workflow, randomUUID()), ...input };
+    return agentOfRun(id) === undefined ? input : { as: id.replace(/[^:]+$/, randomUUID()), ...input };
+  },
 };
 
 interface OfTasks {

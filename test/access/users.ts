@@ -1,0 +1,113 @@
+/** A mesh in which each user has one of everything, and the requests that name a user's things. */
+import type { Operation } from '../../src/control/operation.ts';
+import { type AccessGrant, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
+
+export async function meshOfUsers(): Promise<Mesh> {
+  const mesh = await createMesh({ logLevel: 'silent' });
+  const ask = async (flow: Flow, text: string) => (await flow.approve('go', text)).by;
+  mesh.workflows.define('shared', ask);
+  mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), { idleMs: 600_000, initialState: {} });
+  return mesh;
+}
+
+/** Everything on the user's own names, and the usual things on the queue and workflow that all share. */
+export function grantOf(user: string): AccessGrant {
+  const own = { name: `own/${user}`, can: ['manage'] } as const;
+  return {
+    subject: user,
+    limits: { requestsPerSecond: 1e6 },
+    agents: [{ ...own, name: `chat/${user}` }],
+    workflows: [own, { ...own, name: 'shared' }],
+    tasks: [own, { name: 'shared', can: ['add', 'read', 'cancel', 'approve'] }],
+    ...{ streams: [own], maps: [own], counters: [own], variables: [own], documents: [own], locks: [own] },
+  };
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: replies of any route
+type Ask = (route: string, input: object) => Promise<any>;
+export type Things = Awaited<ReturnType<typeof giveThings>>;
+
+/** `ask` has the user's token. */
+export async function giveThings(mesh: Mesh, user: string, secret: string, ask: Ask) {
+  const [name, agent] = [`own/${user}`, `chat/${user}`];
+  const held = { leaseMs: 1_000_000 };
+  mesh.variables.float(name, { min: 0, max: 9, default: 7 });
+  mesh.workflows.define(name, () => secret);
+  await mesh.streams.get(`${agent}/log`).append(secret);
+  await ask('streams/append', { name, value: secret });
+  await ask('map/set', { map: name, key: 'k', value: secret });
+  await ask('counter', { name, add: 7 });
+  await ask('lock/acquire', { name, ...held });
+  if (/^\w+$/.test(user)) await ask('claims/acquire', { paths: [name], purpose: secret, ...held });
+  await ask('tasks/add', { queue: name, key: 'k', input: secret });
+  const runs: string[] = [
+    (await ask('agents/call', { agent, method: 'ask.start', message: secret })).result,
+    (await ask('workflows/start', { workflow: 'shared', id: 'k', input: secret })).id,
+  ];
+  for (const id of runs)
+    for await (const { waitsFor } of mesh.workflows.get(id).watch()) if (waitsFor.length > 0) break;
+  const task: string = await ask('tasks/add', { queue: 'shared', key: 'k', input: secret });
+  const lease: string = (await ask('tasks/take', { queue: name, ...held })).lease;
+  return { name, agent, runs, task, lease };
+}
+
+export function stateOf({ coordination, streams, workflows, variables }: Mesh, { name, agent, runs, task }: Things) {
+  return Promise.all([
+    Array.fromAsync(coordination.map(name).entries()),
+    coordination.counter(name).get(),
+    coordination.inspect(name).then((lock) => [lock?.holders[0]?.token, lock?.waiting]),
+    Array.fromAsync(coordination.tasks(name).list(), ({ key, state, note }) => [key, state, note]),
+    coordination.tasks('shared').get(task),
+    ...[name, `${agent}/log`].map((stream) => streams.get(stream).info()),
+    ...runs.map((id) => workflows.get(id).history()),
+    workflows.list({ agent }),
+    workflows.list({ workflow: name }),
+    variables.observe(name).value,
+  ]);
+}
+
+/** Fields that name nothing, with a value where a request needs one. */
+const neutral: Record<string, unknown> = {
+  ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
+  ...{ wait: false, limit: 1 },
+};
+const unused = [
+  ...[
+    'message',
+    'result',
+    'strategy',
+    'order',
+    'desc',
+    'scope',
+    'timeoutMs',
+    'ifVersion',
+    'weight',
+    'state',
+    'priority',
+  ],
+  ...['after', 'group', 'delayMs', 'attempts', 'backoffMs', 'replace', 'question', 'leaseMs', 'owner', 'retry', 'open'],
+  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again'],
+];
+
+/** Returns every combination of the ways to name these things, and of leaving names out. */
+export function inputsFor(route: string, { input }: Operation, { name, agent, runs, task, lease }: Things): object[] {
+  const isOfStreams = route.startsWith('streams');
+  const naming: Record<string, unknown[]> = {
+    name: route === 'workflows/approve' ? ['go'] : isOfStreams ? [name, `${agent}/log`] : [name],
+    prefix: isOfStreams ? [name, `${agent}/`, 'chat/', ''] : [''],
+    from: [isOfStreams ? 'start' : 1],
+    where: [{ id: agent }, {}],
+    ...{ agent: [agent], map: [name], overlapping: [name], paths: [[name]], lease: [lease], ended: [true] },
+    ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },
+    ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
+  };
+  let all: object[] = [{}];
+  for (const [field, { isRequired }] of Object.entries(input)) {
+    if (unused.includes(field)) continue;
+    const values = naming[field] ?? (field in neutral ? [neutral[field]] : undefined);
+    if (values === undefined) throw new Error(`Say in this file whether '${field}' of ${route} names something.`);
+    const without = isRequired || field in neutral ? [] : all;
+    all = [...without, ...all.flatMap((given) => values.map((value) => ({ ...given, [field]: value })))];
+  }
+  return all;
+}
