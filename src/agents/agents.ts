@@ -7,7 +7,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import type { Thrown } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
-import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { AgentAlarms } from './alarms/alarms.ts';
 import type { DurableRef } from './durable/durable.ts';
@@ -78,7 +78,8 @@ export type AgentFactory<Api extends AgentHandler, State, Input> = (
 ) => Api | Promise<Api>;
 
 /** The metadata of each agent of the kind, and how it is kept running. */
-export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
+export interface AgentKindOptions<State = Value, View = unknown>
+  extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
   /**
    * Lets each agent fall asleep after this many milliseconds without a message, a save or `keepAwake`. It then takes no
    * memory, and its next message wakes it with its state, on any host. Ids are `KIND/KEY`, and `consistency` is `strong`.
@@ -87,6 +88,8 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   readonly idleMs?: number;
   /** The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined. */
   readonly initialState?: State;
+  /** Returns what watchers may see of a stored state. Any host may call it, so use only the state. Needs `idleMs`. */
+  publish?(state: NoInfer<State>): View;
   /** Raise it when the shape of the state changes. A host with a lower one does not run an agent that has saved since. Default 1. */
   readonly stateVersion?: number;
   /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Needed from version 2 on. */
@@ -169,12 +172,20 @@ export type AnyApi = Readonly<Record<string, (message: unknown) => Value>>;
 export type StartedAgent<Api = AnyApi> = Omit<AgentRef<Api>, 'id'> & DurableRef<Api> & { readonly id: AgentId };
 
 /** A kind that this process hosts, until it is disposed of. */
-export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
+export interface AgentKind<Api = AnyApi, View = unknown> extends AsyncDisposable {
   readonly name: string;
   /** Starts an agent of this kind, like `Agents.start`, and returns a typed reference. */
   start(options?: StartOptions): Promise<StartedAgent<Api>>;
   /** Returns the agent for a key, like `Agents.get`, as a typed reference. */
   get(key: string): StartedAgent<Api>;
+  /** Follows the agent for a key, like `Agents.watch`. */
+  watch(key: string, options?: Pick<StartOptions, 'signal'>): AsyncIterable<View>;
+}
+
+/** Sends to one agent, as the reference of `Agents.get` does. */
+export interface KeyedMessaging extends Pick<Messaging, 'call' | 'stream'> {
+  /** Whether its kind has the options that durable methods need. */
+  readonly mayBeDurable: boolean;
 }
 
 /**
@@ -279,16 +290,16 @@ export interface Agents {
    * @example
    * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });
    */
-  define<Api extends AgentHandler, State extends object, Input = Value>(
+  define<Api extends AgentHandler, State extends object, Input = Value, View = unknown>(
     kind: string,
     factory: (context: Omit<AgentContext<State, Input>, 'state'> & { readonly state: State }) => Api | Promise<Api>,
-    options: AgentKindOptions<State> & { readonly initialState: State },
-  ): AgentKind<Api>;
-  define<Api extends AgentHandler, State = Value, Input = Value>(
+    options: AgentKindOptions<State, View> & { readonly initialState: State },
+  ): AgentKind<Api, View>;
+  define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
     kind: string,
     factory: AgentFactory<Api, State, Input>,
-    options?: AgentKindOptions<State>,
-  ): AgentKind<Api>;
+    options?: AgentKindOptions<State, View>,
+  ): AgentKind<Api, View | undefined>;
   /**
    * Starts an agent on a node that hosts the kind, and resolves when it can be called.
    * If an agent with that id and kind is already running, resolves with that agent.
@@ -349,6 +360,14 @@ export interface Agents {
    * await mesh.agents.get<Account>('account', 'acme').deposit(5);
    */
   get<Api = AnyApi>(kind: string, key: string): StartedAgent<Api>;
+  /** Like `get`, for a gateway that has ids and methods as text. Undefined unless the id is `KIND/KEY` of a known kind. */
+  messagingFor(id: AgentId): KeyedMessaging | undefined;
+  /**
+   * Yields what the kind's `publish` makes of the stored state: now, and whenever that changes. It wakes no agent, and
+   * may skip to the latest view. A deleted agent has the view of `initialState` again, or else undefined.
+   * Throws `INVALID_ARGUMENT` without `publish`, `NOT_FOUND` for an unknown kind, and `HANDLER_FAILED` if `publish` throws.
+   */
+  watch<View = Value>(id: AgentId, options?: Pick<StartOptions, 'signal'>): AsyncIterable<View>;
   /**
    * Creates a team of existing agents and of agents that are started for it. Every node can call the team like one
    * agent: its id is `team/NAME`, and its methods are `ask` and `members`. A lost member is replaced.

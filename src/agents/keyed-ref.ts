@@ -8,24 +8,27 @@ import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messa
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
-import type { StartedAgent } from './agents.ts';
+import type { KeyedMessaging, StartedAgent } from './agents.ts';
 import { type CallerParts, callMaybeDurable, durableCalls } from './durable/durable-caller.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import type { SupervisedAgents } from './supervision/supervised-agents.ts';
 import type { MeshWorkflows } from './workflows/mesh-workflows.ts';
 
-interface RefParts {
+export interface RefParts {
   readonly messaging: LocalMessaging;
   readonly workflows: MeshWorkflows;
   readonly supervised: SupervisedAgents;
   readonly kinds: SleepingKinds;
 }
 
-export function keyedRef<Api>(
+export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId): StartedAgent<Api> =>
+  withId(createRef<Api>(keyedTarget(parts, kind, id), id), id);
+
+export function keyedTarget(
   { messaging, workflows, supervised, kinds }: RefParts,
   kind: string,
   id: AgentId,
-): StartedAgent<Api> {
+): RefTarget & KeyedMessaging {
   const send = <Options extends CastOptions, Result>(
     message: unknown,
     options: Options | undefined,
@@ -42,7 +45,8 @@ export function keyedRef<Api>(
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
     defaultTimeoutMs: () => kinds.timeoutOf(id) ?? messaging.limits.defaultTimeoutMs,
   };
-  const target: RefTarget = {
+  const target: RefTarget & KeyedMessaging = {
+    mayBeDurable: kinds.mayBeDurable(kind),
     membersOf: (method) => durableCalls(caller, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       (kinds.mayBeDurable(kind)
@@ -56,7 +60,7 @@ export function keyedRef<Api>(
   };
   const open = <Item>(message: unknown, options?: StreamOptions) =>
     send(message, options, async (sent) => messaging.stream<Item>(id, sent, options));
-  return withId(createRef<Api>(target, id), id);
+  return target;
 }
 
 /** Returns the reference with its id as a property. */

@@ -49,6 +49,7 @@ const own = {
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
+  publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
   concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   requires: placementRules.entries.requires,
@@ -77,7 +78,7 @@ export interface HostedKind {
 }
 
 /** Throws `INVALID_ARGUMENT` with `data.fields`. */
-export function kindConfig(name: string, options: object) {
+export function kindConfig(name: string, options: object, newMark: () => number) {
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
   const sleeps = config.idleMs !== undefined;
@@ -95,6 +96,8 @@ export function kindConfig(name: string, options: object) {
     sleep: sleeps
       ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }), ...(config.initialState && { mayBeDurable: true }) }
       : {},
+    /** Differs for each definition with `publish`, so that watchers notice new code. */
+    publishes: config.publish && newMark(),
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(config), kind: name },
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
@@ -115,6 +118,8 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
+  if (given['publish'] !== undefined && given['idleMs'] === undefined)
+    problems['publish'] = 'needs idleMs, so that the validators keep the state';
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
 }
 

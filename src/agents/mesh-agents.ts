@@ -25,6 +25,7 @@ import type {
   AnyApi,
   InspectOptions,
   KeyedAgent,
+  KeyedMessaging,
   KeyRange,
   KindCount,
   RebalanceOptions,
@@ -48,7 +49,7 @@ import {
 import type { AgentFeatures, OwnedResources, PlainContext } from './context.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
-import { keyedRef, withId } from './keyed-ref.ts';
+import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
@@ -69,6 +70,8 @@ import {
 import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
+import { serveViews } from './views/view-host.ts';
+import { ViewWatches } from './views/view-watches.ts';
 import { MeshWorkflows } from './workflows/mesh-workflows.ts';
 
 export interface MeshAgentsParts
@@ -105,6 +108,8 @@ export class MeshAgents implements Agents {
   readonly #states: SavedStates;
   readonly #supervised: SupervisedAgents;
   readonly #sleep: Sleep;
+  readonly #views: ViewWatches;
+  readonly #refs: RefParts;
   /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
   readonly #runs: MeshWorkflows;
   readonly #kinds = new Map<string, HostedKind>();
@@ -155,6 +160,9 @@ export class MeshAgents implements Agents {
         start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
       },
     });
+    serveViews(parts, kinds);
+    this.#views = new ViewWatches({ ...parts, kinds: this.#sleep.kinds });
+    this.#refs = { messaging: parts.messaging, workflows: this.#runs, supervised, kinds: this.#sleep.kinds };
     this.manager = {
       rulesOf: (id) => this.#rulesOf(id),
       keeps: (id) => supervised.keeps(id),
@@ -165,12 +173,12 @@ export class MeshAgents implements Agents {
     };
   }
 
-  define<Api extends AgentHandler, State = Value, Input = Value>(
+  define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
     kind: string,
     factory: AgentFactory<Api, State, Input>,
-    options: AgentKindOptions<State> = {},
-  ): AgentKind<Api> {
-    const config = kindConfig(kind, options);
+    options: AgentKindOptions<State, View> = {},
+  ): AgentKind<Api, View> {
+    const config = kindConfig(kind, options, () => this.#parts.rng.below(2 ** 30));
     if (typeof factory !== 'function') {
       throw new QuorateError('INVALID_ARGUMENT', `The factory of '${kind}' must be a function that returns an agent.`, {
         fields: { factory: 'must be a function' },
@@ -189,6 +197,7 @@ export class MeshAgents implements Agents {
       name: kind,
       start: (startOptions) => this.start<Api>(kind, startOptions),
       get: (key) => this.get<Api>(kind, key),
+      watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
       [Symbol.asyncDispose]: async () => {
         await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
       },
@@ -218,7 +227,7 @@ export class MeshAgents implements Agents {
       throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
     } else await this.#supervised.start(kind, id, options, wanted);
     return sleeps && kindOfId(id) === kind
-      ? this.#refTo<Api>(kind, id)
+      ? keyedRef<Api>(this.#refs, kind, id)
       : withId(this.#parts.messaging.ref<Api>(id), id);
   }
 
@@ -324,12 +333,19 @@ export class MeshAgents implements Agents {
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
-    return this.#refTo<Api>(kind, id);
+    return keyedRef<Api>(this.#refs, kind, id);
   }
 
-  #refTo<Api>(kind: string, id: AgentId): StartedAgent<Api> {
-    const [{ messaging }, workflows] = [this.#parts, this.#runs];
-    return keyedRef<Api>({ messaging, workflows, supervised: this.#supervised, kinds: this.#sleep.kinds }, kind, id);
+  messagingFor(id: AgentId): KeyedMessaging | undefined {
+    const [kind, { kinds }] = [kindOfId(id), this.#sleep];
+    if (!kinds.has(kind) && kinds.hosts.of(kind).length === 0) return undefined;
+    checkStart(id, undefined);
+    const record = this.#parts.registry.lookup(id);
+    return record === undefined || record.kind === kind ? keyedTarget(this.#refs, kind, id) : undefined;
+  }
+
+  watch<View = Value>(id: AgentId, options?: Pick<StartOptions, 'signal'>): AsyncIterable<View> {
+    return this.#views.watch<View>(id, options);
   }
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {

@@ -12,7 +12,7 @@ import type { Fields, Input, Operation } from './operation.ts';
 export function isInternal(name: unknown): boolean {
   if (typeof name !== 'string') return false;
   const outboxOwner = /^(?:zone\/.+\/)?outbox\/(\w+)$/s.exec(name)?.[1];
-  return /^(?:zone\/.+\/)?quorate\//s.test(name) || (outboxOwner !== undefined && isNodeId(outboxOwner));
+  return /^(?:zone\/.+\/)?quorate[/\t]/s.test(name) || (outboxOwner !== undefined && isNodeId(outboxOwner));
 }
 
 /** The fields whose texts name nothing in the mesh. All others are checked, so a new operation needs no care. */

@@ -35,6 +35,7 @@ export interface NewCall {
   readonly method: string;
   readonly input: Uint8Array;
   readonly trace: string | undefined;
+  readonly subject?: string | undefined;
 }
 
 /** The most steps of one call that run at once: the default of a workflow. */
@@ -78,14 +79,23 @@ export class AgentRunner {
     return storing;
   }
 
-  async #store({ id, method, input, trace }: NewCall): Promise<void> {
+  async #store({ id, method, input, trace, subject }: NewCall): Promise<void> {
     const { worker, owned, config, memory, record } = this.#parts;
     const { id: agent, token: hold, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
     const workflow = `${config.name}.${method}`;
     const of = [agent, hold, config.stateVersion];
-    const command = { kind: 'journal.start', id, workflow, input, trace, claim: true, agent: of };
+    const command = {
+      kind: 'journal.start',
+      id,
+      workflow,
+      input,
+      trace,
+      claim: true,
+      agent: of,
+      ...(subject !== undefined && { subject }),
+    };
     let answer: Answer;
     try {
       await memory.storeVersion();
@@ -99,7 +109,7 @@ export class AgentRunner {
       NOT_FOUND: () => `Agent '${agent}' was deleted, and with it run '${id}'. A new call needs a new key.`,
       ALREADY_EXISTS: () => `The idempotency key of run '${id}' was used with another message. Use a new key.`,
     });
-    owned.adopt({ id, workflow, input, trace, agent: [agent, hold] }, claimed);
+    owned.adopt({ id, workflow, input, trace, subject, agent: [agent, hold] }, claimed);
   }
 
   get #isDeleted(): boolean {

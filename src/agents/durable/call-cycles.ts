@@ -7,7 +7,7 @@
  * from a durable lane fails. A cycle of plain handlers is only logged, because one of them may not await its call.
  */
 import * as v from 'valibot';
-import { runIdOf } from '../../base/access/owned-ids.ts';
+import { offeredKey, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
@@ -16,7 +16,7 @@ import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { newId } from '../../protocols/coordination/client/tools.ts';
 import { currentCall } from '../../protocols/messaging/current-call.ts';
-import { isBindingKey, offeredKey, startSuffix } from '../../protocols/messaging/durable-calls.ts';
+import { isBindingKey } from '../../protocols/messaging/durable-calls.ts';
 import type { CallWatch, LocalMessaging } from '../../protocols/messaging/local.ts';
 import { durableCodeOf, findMethod } from '../../protocols/messaging/methods.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';

@@ -1,7 +1,7 @@
 /** The caller's side of durable methods. A start with a key is safe to repeat, so it outlasts the loss of a host. */
 
 import * as v from 'valibot';
-import { runIdOf } from '../../base/access/owned-ids.ts';
+import { offeredKey, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { checkCall, checked, text } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -10,7 +10,6 @@ import type { AgentId } from '../../base/value.ts';
 import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
-import { offeredKey, startSuffix } from '../../protocols/messaging/durable-calls.ts';
 import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { WorkflowRun, Workflows } from '../workflows/workflows.ts';
@@ -27,7 +26,11 @@ export interface CallerParts {
 
 const againMs = 50;
 const keyArgument = v.object({ idempotencyKey: text(maxKeyBytes) });
-const startArguments = v.object({ idempotencyKey: v.optional(text(maxKeyBytes)), ...orderingOptions });
+const startArguments = v.object({
+  idempotencyKey: v.optional(text(maxKeyBytes)),
+  subject: v.optional(text(256)),
+  ...orderingOptions,
+});
 
 const isHostLost = (error: unknown): boolean =>
   isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
@@ -50,10 +53,7 @@ export function durableCalls(parts: CallerParts, method: string): DurableCalls<u
     async start(message, options) {
       const { idempotencyKey = newId(parts.tools) } = checkCall('start', startArguments, options);
       const sent = { ...options, idempotencyKey, method: method + startSuffix };
-      await resent(parts, message, sent, []).catch((error: unknown) => {
-        // No code of the method has run, so the validators have refused it.
-        throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
-      });
+      await callMaybeDurable(parts, message, sent);
       return attach(idempotencyKey);
     },
   };
@@ -62,7 +62,13 @@ export function durableCalls(parts: CallerParts, method: string): DurableCalls<u
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
 export function callMaybeDurable(parts: CallerParts, message: unknown, options: CallOptions): Promise<unknown> {
   const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newId(parts.tools)) };
-  return resent(parts, message, { ...options, ...offer }, [options.method + startSuffix]);
+  const { method = '' } = options;
+  const sent = { ...options, ...offer };
+  if (!method.endsWith(startSuffix)) return resent(parts, message, sent, [method + startSuffix]);
+  return resent(parts, message, sent, []).catch((error: unknown) => {
+    // No code of the method has run, so the validators have refused it.
+    throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
+  });
 }
 
 /** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */

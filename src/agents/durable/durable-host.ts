@@ -72,12 +72,12 @@ export class DurableHost implements DurableRuns {
     return this.#runners.get(agent)?.committing;
   }
 
-  async accept({ agent, method, key, message, trace }: DurableCall): Promise<string> {
+  async accept({ agent, method, key, message, trace, subject }: DurableCall): Promise<string> {
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
     const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.tools));
     try {
-      await runner.accept({ id, method, trace, input: encodeInput('The message of a durable call', message) });
+      await runner.accept({ id, method, trace, subject, input: encodeInput('The message of a durable call', message) });
     } catch (error) {
       const isOutcome = isQuorateError(error, 'REJECTED') || isQuorateError(error, 'UNKNOWN_OUTCOME');
       throw isOutcome ? error : failureOf(agent, method, error);

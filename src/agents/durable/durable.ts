@@ -12,7 +12,7 @@ export interface DurableMethod<Input, Result> {
   readonly isDurable: true;
 }
 
-export type StartCallOptions = Pick<CallOptions, 'idempotencyKey' | 'signal' | 'timeoutMs'>;
+export type StartCallOptions = Pick<CallOptions, 'idempotencyKey' | 'subject' | 'signal' | 'timeoutMs'>;
 
 /** What a durable method has in the reference of `agents.get`, besides being called. */
 export interface DurableCalls<Input, Result> {

@@ -149,6 +149,20 @@ export class AgentRecords implements Records {
     return { lists, state: undefined, stateVersion: undefined };
   }
 
+  /** Reads a stored state without taking it. `version` changes with each save. `load` may find the state released. */
+  async peek(
+    id: AgentId,
+    kind: string,
+    { merge, signal }: TakeOptions,
+  ): Promise<{ readonly version: string; load(): Promise<Value> }> {
+    const answer = await this.#tools.client.query({ kind: 'states.get', id }, { signal });
+    const saves = parseReply(savesSchema, unwrap(answer)).filter((save) => save.kind === kind);
+    return {
+      version: saves.map(({ savedAt }) => savedAt).join(),
+      load: () => this.#stateOf(kind, saves, { merge, signal }),
+    };
+  }
+
   async *list(
     kind: string,
     { prefix = '', after, ...options }: RecordListOptions = {},

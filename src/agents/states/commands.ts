@@ -19,6 +19,8 @@ export const maxListName = 64;
 
 /** Has an event when the kind has new orphans. */
 export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
+/** Tells the id of each agent `KIND/KEY` that has saved, or was deleted. */
+export const savedTopic = (kind: string): string => `states/saved/${kind}`;
 /** Tells a node the id and the token of each record that was deleted while it held it. */
 export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
 

@@ -5,7 +5,7 @@
  */
 import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import type { ArchivedSave } from './commands.ts';
+import { type ArchivedSave, savedTopic } from './commands.ts';
 import { forgetOrphan } from './holds.ts';
 import { blockBytes, filterBytes, positionOf, setBits } from './id-filter.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
@@ -90,6 +90,8 @@ export function putSave(
   const isElsewhere = (other: StoredSave): boolean => keyOf(id, other)[1] !== key[1];
   for (const other of before) if (!stay.includes(other) && isElsewhere(other)) rows.delete(saves, keyOf(id, other));
   rows.put(saves, key, pack(save), payer);
+  if (context.features.saveEvents && save.savedAt > 0 && id.startsWith(`${save.kind}/`))
+    context.emit(savedTopic(save.kind), id);
   if (save.until !== undefined) context.schedule({ at: save.until, key: id, kind: 'retention' }, payer);
   const [were, are] = [before, [save, ...stay.filter(isElsewhere)]].map(
     (all) => new Set(all.filter(exists).map(({ kind }) => kind)),

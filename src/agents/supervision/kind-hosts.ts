@@ -24,6 +24,8 @@ export interface KindHost {
   readonly sleeps?: boolean;
   /** The default timeout of a call, if the kind sleeps and has one. */
   readonly timeoutMs?: number;
+  /** The mark of its definition, if that has `publish`. */
+  readonly publishes?: number;
 }
 
 export class KindHosts {
@@ -104,6 +106,7 @@ const kindSchema = v.object({
   rules: placementRules,
   capabilities: v.optional(v.array(v.string()), []),
   sleeps: v.optional(v.boolean()),
+  publishes: v.optional(v.number()),
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });
 

@@ -177,9 +177,16 @@ export class Supervisor {
     await this.#runs.clear(() => true, mustEnd);
   }
 
-  #offer({ config: { name, rules, metadata, sleep } }: HostedKind, isLeaving: boolean): void {
+  #offer({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
-    this.specs.hosts.offer(name, { ...sleep, rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
+    this.specs.hosts.offer(name, {
+      ...sleep,
+      ...(publishes !== undefined && { publishes }),
+      rules,
+      capabilities,
+      isLeaving,
+      isMeasured: this.#parts.isMeasured,
+    });
   }
 
   // Checks.

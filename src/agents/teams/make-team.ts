@@ -14,7 +14,7 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
 import type { RateLimiter } from '../../protocols/infrastructure/limiter/limiter.ts';
 import { firstGood, type JointAnswer } from '../../protocols/messaging/answers.ts';
-import type { Answers, Messaging } from '../../protocols/messaging/messaging.ts';
+import type { Answers, CallContext, Messaging } from '../../protocols/messaging/messaging.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentContext, Agents } from '../agents.ts';
@@ -80,7 +80,7 @@ export async function makeTeam<Reply>(
     async (context: AgentContext) => {
       await members.assemble(context.startChild);
       return {
-        ask: (message: Value, { signal }: { readonly signal: AbortSignal }) => ask(message, { signal }),
+        ask: (message: Value, { signal, subject }: CallContext) => ask(message, { signal, subject }),
         members: () => members.all(),
       };
     },

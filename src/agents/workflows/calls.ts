@@ -10,6 +10,8 @@ import type { Value } from '../../base/value.ts';
 export interface Flow {
   /** The id of the run. */
   readonly id: string;
+  /** The subject of the client that started the run, or the one that a member stated. Children and reruns keep it. */
+  readonly subject?: string | undefined;
   /** The version in which the run began. */
   readonly version: number;
   /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */

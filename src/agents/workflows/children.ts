@@ -19,6 +19,7 @@ export interface Child {
   readonly input: Uint8Array;
   /** Its parent may undo it after it is done. */
   readonly isUndoable: boolean;
+  readonly subject?: string | undefined;
 }
 
 export interface ChildrenParts {

@@ -65,7 +65,11 @@ const childArguments = v.object({
 /** A child's own history has its input. Its parent repeats only one that is short. */
 const maxShownBytes = 1_024;
 
-export function flowOver(execution: Execution, version: number, replay: () => void): Flow {
+export function flowOver(
+  execution: Execution,
+  { version, subject }: Pick<Flow, 'version' | 'subject'>,
+  replay: () => void,
+): Flow {
   const { id } = execution;
   const waits = new Waits(execution);
   let hasPerformed = false;
@@ -107,6 +111,7 @@ export function flowOver(execution: Execution, version: number, replay: () => vo
   return {
     id,
     version,
+    subject,
     get now() {
       return execution.now;
     },

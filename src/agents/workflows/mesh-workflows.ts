@@ -30,7 +30,12 @@ import type {
   Workflows,
 } from './workflows.ts';
 
-const startArguments = v.object({ workflow: givenName, id: v.optional(givenName), ...orderingOptions });
+const startArguments = v.object({
+  workflow: givenName,
+  id: v.optional(givenName),
+  subject: v.optional(givenName),
+  ...orderingOptions,
+});
 const listArguments = v.object({
   workflow: v.optional(givenName),
   agent: v.optional(givenName),
@@ -86,10 +91,10 @@ export class MeshWorkflows implements Workflows {
     options: StartRunOptions = {},
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
-    const { id = this.#nextId(workflow), ...waiting } = options;
+    const { id = this.#nextId(workflow), subject, ...waiting } = options;
     const isGenerated = options.id === undefined;
     const bytes = encodeInput('The input of a workflow', input);
-    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false }, waiting);
+    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false, subject }, waiting);
     return this.get<Result>(id);
   }
 
@@ -100,7 +105,7 @@ export class MeshWorkflows implements Workflows {
   }
 
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
-    const { id, workflow, input, isGenerated, isUndoable } = started;
+    const { id, workflow, input, isGenerated, isUndoable, subject } = started;
     const { client, telemetry } = this.#tools;
     const onAnswer = this.worker.claim(started);
     const command = {
@@ -109,6 +114,7 @@ export class MeshWorkflows implements Workflows {
       workflow,
       input,
       ...(parent !== undefined && { parent }),
+      ...(subject !== undefined && { subject }),
       ...(isGenerated && { generated: true }),
       ...(isUndoable && { undoable: true }),
       ...(onAnswer !== undefined && { claim: true }),

@@ -19,12 +19,13 @@ export interface Assignment {
   readonly token: number;
   /** Set if an earlier run may have had this id. It never repeats, and belongs into the keys of the steps. */
   readonly mark: number | undefined;
+  readonly subject?: string | undefined;
   /** For a durable method: its agent, and the token of the record. */
   readonly agent?: readonly [id: string, hold: number] | undefined;
 }
 
 /** A run that this node has started with `claim`. */
-interface Claimed extends Pick<Assignment, 'id' | 'workflow' | 'agent'> {
+interface Claimed extends Pick<Assignment, 'id' | 'workflow' | 'agent' | 'subject'> {
   readonly input: Uint8Array;
   readonly trace: string | undefined;
 }
@@ -78,7 +79,7 @@ export class OwnedRuns {
   }
 
   /** Begins a run if it came with the answer to its start, unless a read was faster. */
-  adopt({ id, workflow, agent, input, trace }: Claimed, answer: Value): void {
+  adopt({ id, workflow, agent, input, trace, subject }: Claimed, answer: Value): void {
     const claimed = parseReply(claimedSchema, answer);
     if (claimed === undefined) return;
     const [version, token, previous, at, mark] = claimed;
@@ -87,7 +88,7 @@ export class OwnedRuns {
     if (previous <= this.#highest) this.#highest = token;
     this.#newer?.set(id, token);
     const started: Entry = { kind: 'started', at, node, name: trace, value: input };
-    this.begin({ id, workflow, version, token, mark, agent }, [started, { kind: 'taken', at, node }]);
+    this.begin({ id, workflow, version, token, mark, agent, subject }, [started, { kind: 'taken', at, node }]);
   }
 
   /** Looks for runs that this node has got without being told. */
@@ -159,14 +160,14 @@ export class OwnedRuns {
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = parseReply(ownedSchema, accepted(answer));
-      for (const [id, workflow, version, token, length, entries, mark, agent] of page.runs) {
+      for (const [id, workflow, version, token, length, entries, mark, agent, subject] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
         if (known?.token === token) {
           doubted.delete(known);
           known.readUpTo(length);
         } else if (token > (this.#newer?.get(id) ?? 0))
-          this.begin({ id, workflow, version, token, mark, agent }, entries);
+          this.begin({ id, workflow, version, token, mark, agent, subject }, entries);
       }
       after = page.next;
     }

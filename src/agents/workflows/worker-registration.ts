@@ -12,7 +12,7 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import type { Definition } from './definitions.ts';
 import { forEver, maxNodeName } from './journal/commands.ts';
-import { firstTurn } from './journal/large-runs.ts';
+import { subjectsTurn } from './journal/large-runs.ts';
 import { accepted } from './journal/refusals.ts';
 
 export interface RegistrationParts {
@@ -123,7 +123,7 @@ export class WorkerRegistration {
     this.#offered = served.map(({ slots }) => slots.spare);
     return {
       kind: 'journal.attend',
-      session: [epoch, firstTurn + this.#turn],
+      session: [epoch, subjectsTurn + this.#turn],
       leaseMs,
       serves: served.map(({ name, since, version, keepMs }) =>
         keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],

@@ -111,12 +111,12 @@ export class WorkflowWorker {
    * Returns a function if a start of this workflow should claim its run. Pass it the answer. If none comes, the periodic
    * check finds the run.
    */
-  claim({ id, workflow, input }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
+  claim({ id, workflow, input, subject }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
     const owned = this.#owned;
     const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
     if (owned === undefined || !isServed) return undefined;
     return (answer, trace) => {
-      if (owned === this.#owned) owned.adopt({ id, workflow, input, trace }, answer);
+      if (owned === this.#owned) owned.adopt({ id, workflow, input, trace, subject }, answer);
       // The token may be from a registration that has ended.
       else if (answer !== undefined) this.#owned?.look();
     };
@@ -209,7 +209,11 @@ export class WorkflowWorker {
     return execution;
   }
 
-  executionOf({ id, workflow, version, token, mark }: Assignment, owned: OwnedRuns, hosting: Hosting): Execution {
+  executionOf(
+    { id, workflow, version, token, mark, subject }: Assignment,
+    owned: OwnedRuns,
+    hosting: Hosting,
+  ): Execution {
     const { tools, startChild } = this.#parts;
     const { code, slots, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
     const execution: Execution = new Execution({
@@ -227,13 +231,13 @@ export class WorkflowWorker {
       code: (self, input) =>
         code(
           // A replay gives the run a new token, so that what its code writes begins again too.
-          flowOver(self, version, () => void this.#handOver(self, tools.self)),
+          flowOver(self, { version, subject }, () => void this.#handOver(self, tools.self)),
           input as never,
         ),
       childrenOf: (run) => this.#find(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
       onEnded: () => owned.forget(execution),
-      startChild: (child, signal) => startChild(child, [id, token], signal),
+      startChild: (child, signal) => startChild({ ...child, subject }, [id, token], signal),
       agreedNow,
       onEntry,
       beforeEnd,

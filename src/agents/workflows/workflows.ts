@@ -103,6 +103,8 @@ interface WaitLimits {
 }
 
 export interface StartRunOptions extends WaitLimits {
+  /** The user for whom the run is started. Its code gets it as `flow.subject`. */
+  readonly subject?: string | undefined;
   /** 1 to 256 characters. Default: the name of the workflow, followed by twelve hexadecimal digits. */
   readonly id?: string | undefined;
 }

@@ -14,6 +14,16 @@ const short = (text: string): string => (/^[\w.@-]{1,40}$/.test(text) ? text : d
 export const agentInIds = (agent: AgentId): string =>
   agent.length <= maxAgentLength ? agent : agent.slice(0, 100).toWellFormed() + digestOf(agent);
 
+/** The method `NAME.start` stores a durable call, and answers with the id of its run. */
+export const startSuffix = '.start';
+
+/** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
+export const offeredKey = (key: string): string => `\t${key}`;
+
+/** No text of a client gives the key of another subject or of a member, nor the ticket of an outbox. */
+export const callKeyOf = (subject: string | undefined, key: string): string =>
+  offeredKey(digestOf(JSON.stringify([subject, key])).slice(1));
+
 /** No two durable calls share an id: the last part has one colon and no slash. */
 export const runIdOf = (agent: AgentId, method: string, key: string): string =>
   `${agentInIds(agent)}/${short(method)}:${short(key)}`;

@@ -1,12 +1,14 @@
 /** Calls one agent, chosen by id or by criteria, or all matching agents, and returns the replies. */
 
-import { QuorateError } from '../../base/errors.ts';
+import * as v from 'valibot';
+import { callKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { needs } from '../access-rule.ts';
 import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOption, text } from '../field.ts';
 import { toJson } from '../json.ts';
-import { type Input, type Operation, operation } from '../operation.ts';
+import { type Input, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
 
@@ -68,8 +70,8 @@ export const call = operation({
       yield* callAll(mesh, where, message, { ...rest, signal });
       return;
     }
-    if (stream) yield* mesh.stream<Value>(...callOf(asked, signal));
-    else yield await mesh.call<Value>(...callOf(asked, signal));
+    if (stream) yield* mesh.stream<Value>(...callOf(asked, { signal }));
+    else yield await mesh.call<Value>(...callOf(asked, { signal }));
   },
   text(reply, _reader, { all }) {
     if (!all) return `${inWords(reply)}\n`;
@@ -84,22 +86,68 @@ const ofOne = {
   agent: option('--agent <id>', 'the id of the agent; leave it out with --where', text),
   where: option('--where <terms...>', 'calls the best agent that matches: {"capabilities": "summarise"}', criteria),
   message: option('--message <value>', 'JSON, or plain text', json),
+  noMessage: option('--no-message', 'without a message, the handler gets undefined instead of null', flag),
   ...how,
 };
+
+const keyed = requiredOption('--agent <id>', 'the id of the agent: KIND/KEY', text);
 
 /** Criteria may select any agent. */
 const calling = needs('call', 'agents', 'agent', 'method');
 
-/** The three forms of `call` for programs, each with replies of one shape. */
+/** What programs do with agents, each with replies of one shape. */
 export const calls: readonly Operation[] = [
   operation({
     name: 'agents call',
     access: calling,
     reply: replies.result,
     summary: 'call an agent and return its reply',
-    input: ofOne,
-    check: checkTarget,
-    run: async (mesh, asked, { signal }) => ({ result: await mesh.call(...callOf(asked, signal)) }),
+    input: {
+      ...ofOne,
+      key: option('--key <text>', 'a durable method runs once for each key of a subject; others ignore it', text),
+      again: option('--again', 'the call may have arrived before, so it goes on only if it is durable', flag),
+    },
+    check(asked) {
+      checkTarget(asked);
+      if (asked.again && asked.key === undefined) throw refused('--again needs the --key of the first attempt.');
+    },
+    async run(mesh, { key, again, ...asked }, context) {
+      const [target, message, plain] = callOf(asked, context);
+      const options = key === undefined ? plain : { ...plain, idempotencyKey: callKeyOf(plain.subject, key) };
+      const ofKind = messagingOf(mesh, asked);
+      return {
+        result: await (again
+          ? callAgain(ofKind, target, message, options)
+          : (ofKind ?? mesh).call(target, message, options)),
+      };
+    },
+  }),
+  operation({
+    name: 'agents attach',
+    access: calling,
+    reply: v.object({ id: v.string() }),
+    isReading: true,
+    summary: 'return the id that the run of a durable call has, whether or not it exists',
+    input: {
+      agent: keyed,
+      method: requiredOption('--method <name>', 'the durable method', text),
+      key: requiredOption('--key <text>', 'the key of the call', text),
+    },
+    run: async (_, { agent, method, key }, { client }) => ({
+      id: runIdOf(agent, method, callKeyOf(client?.subject, key)),
+    }),
+  }),
+  operation({
+    name: 'agents watch',
+    access: needs('read', 'agents', 'agent'),
+    reply: v.object({ state: replies.value }),
+    isReading: true,
+    isEndless: true,
+    summary: 'read what an agent publishes of its state, and then each change',
+    input: { agent: keyed },
+    async *run({ agents }, { agent }, { signal }) {
+      for await (const state of agents.watch(agent, { signal })) yield { state };
+    },
   }),
   operation({
     name: 'agents stream',
@@ -108,8 +156,8 @@ export const calls: readonly Operation[] = [
     summary: 'call an agent, and return each item of its streamed reply',
     input: ofOne,
     check: checkTarget,
-    async *run(mesh, asked, { signal }) {
-      yield* mesh.stream(...callOf(asked, signal));
+    async *run(mesh, asked, context) {
+      yield* (messagingOf(mesh, asked) ?? mesh).stream(...callOf(asked, context));
     },
   }),
   operation({
@@ -123,8 +171,8 @@ export const calls: readonly Operation[] = [
       method: how.method,
       timeoutMs: how.timeoutMs,
     },
-    async *run(mesh, { where, message = null, ...options }, { signal }) {
-      yield* callAll(mesh, where, message, { ...options, signal });
+    async *run(mesh, { where, message = null, ...options }, { signal, client }) {
+      yield* callAll(mesh, where, message, { ...options, signal, subject: client?.subject });
     },
   }),
 ];
@@ -137,10 +185,38 @@ function checkTarget({ agent, where }: { readonly agent?: unknown; readonly wher
 /** Returns the arguments of `mesh.call` and `mesh.stream`. */
 function callOf(
   asked: Input<typeof ofOne>,
-  signal: AbortSignal,
+  { signal, client }: Pick<OperationContext, 'signal' | 'client'>,
 ): [target: string, message: Value, options: CallOptions] {
-  const { agent, where, message = null, strategy, ...rest } = asked;
-  return [(agent ?? where) as string, message, { ...rest, ...(strategy && { resolve: { strategy } }), signal }];
+  const { agent, where, noMessage, message = noMessage ? undefined : null, strategy, ...rest } = asked;
+  return [
+    (agent ?? where) as string,
+    message,
+    { ...rest, ...(strategy && { resolve: { strategy } }), signal, subject: client?.subject },
+  ];
+}
+
+const messagingOf = ({ agents }: Mesh, { agent }: { readonly agent?: string }) =>
+  agent === undefined ? undefined : agents.messagingFor(agent);
+
+/** Only a durable method can be started, so a start shows that the call may be repeated. */
+async function callAgain(
+  ofKind: ReturnType<typeof messagingOf>,
+  ...[agent, message, options]: ReturnType<typeof callOf>
+): Promise<Value> {
+  const { method = '' } = options;
+  if (ofKind?.mayBeDurable !== true) throw notRepeated();
+  try {
+    if (!method.endsWith(startSuffix)) await ofKind.call(agent, message, { ...options, method: method + startSuffix });
+    return await ofKind.call(agent, message, options);
+  } catch (error) {
+    // That this attempt has done nothing says nothing about the first.
+    throw isQuorateError(error, 'REJECTED') || isQuorateError(error, 'NOT_DELIVERED') ? notRepeated(error) : error;
+  }
+}
+
+function notRepeated(cause?: unknown): QuorateError {
+  const why = 'The call may have run, and no durable method has taken its repeat. Find out before you call again.';
+  return new QuorateError('UNKNOWN_OUTCOME', why, { reason: 'connection-lost' }, { cause });
 }
 
 const inWords = (reply: Value): string => (typeof reply === 'string' ? reply : toJson(reply, 2));

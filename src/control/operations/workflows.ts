@@ -179,8 +179,8 @@ export const workflows: readonly Operation[] = [
       id: option('--id <id>', 'the id of the run; the same id and input refer to the same run', text),
       timeoutMs,
     },
-    async run(mesh, { workflow, input, ...options }, { signal }) {
-      const run = await mesh.workflows.start(workflow, input, { ...options, signal });
+    async run(mesh, { workflow, input, ...options }, { signal, client }) {
+      const run = await mesh.workflows.start(workflow, input, { ...options, signal, subject: client?.subject });
       const status = await run.status({ signal });
       return { ...status, ...(status.state === 'waiting' && { defined: await mesh.workflows.defined({ signal }) }) };
     },

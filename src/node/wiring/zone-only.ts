@@ -59,6 +59,8 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     all: refuse('all'),
     saved: refuse('saved'),
     get: refuse('get'),
+    watch: refuse('watch'),
+    messagingFor: () => undefined,
     team: async () => refuse('team')(),
     plan: refuse('plan'),
     rebalance: async () => refuse('rebalance')(),

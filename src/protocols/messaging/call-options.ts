@@ -17,6 +17,8 @@ export interface CastOptions {
   readonly trace?: TraceContext | undefined;
   /** The agent id that the handler receives as `context.callerAgent`. */
   readonly from?: AgentId;
+  /** The user for whom the message is sent: 1 to 256 characters. The handler gets it as `context.subject`. */
+  readonly subject?: string | undefined;
   readonly signal?: AbortSignal;
   /**
    * A finite timeout in milliseconds. For a call, it covers all attempts. For a cast, it covers the time in the mailbox

@@ -12,7 +12,7 @@ import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
-import { answerDurably, type DurableRuns, durableNameIn, isBindingKey } from './durable-calls.ts';
+import { answerDurably, type DurableRuns, durableNameIn, isBindingKey, isOnlyStart } from './durable-calls.ts';
 import type { AgentQueue, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
 import type { InputSchemas, LocalHandlers, Messaging } from './messaging.ts';
@@ -118,7 +118,7 @@ export class Dispatcher implements RunHost {
       this.#refuse(invocation, rejected(invocation.agent, 'no-such-agent'));
       return;
     }
-    if (method === undefined && durable === undefined) {
+    if (durable === undefined && (method === undefined || isOnlyStart(invocation))) {
       this.#refuse(invocation, noSuchMethod(invocation.agent, invocation.method));
       return;
     }

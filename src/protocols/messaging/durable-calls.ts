@@ -2,6 +2,7 @@
  * Messages to durable methods. They take no place in the mailbox, and their keys are not remembered here: the
  * validators queue and deduplicate them. The method `NAME.start` answers with the id of the run once that is stored.
  */
+import { startSuffix } from '../../base/access/owned-ids.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
@@ -10,12 +11,15 @@ import type { AgentHandler, MethodHandler } from './messaging.ts';
 import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
 
-export const startSuffix = '.start';
-const offerPrefix = '\t';
-
-/** Returns a key that counts only if the method is durable. The caller may not know that. */
-export const offeredKey = (key: string): string => offerPrefix + key;
+/** False for an `offeredKey`. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
+
+/**
+ * Whether only a durable method may take the message. A grant of `NAME` covers `NAME.start`, and callers repeat that
+ * freely, so it must not reach a function that takes all methods.
+ */
+export const isOnlyStart = ({ method, subject, idempotencyKey: key }: Invocation): boolean =>
+  (subject !== undefined || (key !== undefined && !isBindingKey(key))) && method.endsWith(startSuffix);
 
 export interface DurableCall {
   readonly agent: AgentId;
@@ -23,6 +27,7 @@ export interface DurableCall {
   readonly key: string | undefined;
   readonly message: unknown;
   readonly trace: string | undefined;
+  readonly subject?: string | undefined;
 }
 
 /** Its methods reject with the error that the caller gets. */
@@ -55,11 +60,18 @@ export async function answerDurably(
   method: string,
   sender: string | undefined,
 ): Promise<void> {
-  const { agent, trace } = invocation;
+  const { agent, trace, subject } = invocation;
   const key = sender ?? keyOf(invocation);
   invocation.phase = 'running';
   try {
-    const run = await runs.accept({ agent, method, key, message: invocation.message, trace: trace?.traceparent });
+    const run = await runs.accept({
+      agent,
+      method,
+      key,
+      subject,
+      message: invocation.message,
+      trace: trace?.traceparent,
+    });
     invocation.dropMessage();
     const waits = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
     invocation.reply(waits ? await runs.result(agent, method, run, invocation.signal) : run);

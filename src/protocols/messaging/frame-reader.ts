@@ -13,7 +13,7 @@ import type { AgentId, Value } from '../../base/value.ts';
 import { InboundBudget } from '../../p2p/limits/inbound-budget.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { type Frame, flag, frameType, noBound, type ReplyHead, type RequestFrame, withExtensions } from './frames.ts';
-import { maxAgentIdBytes, maxKeyBytes, maxMethodBytes, maxTraceBytes } from './limits.ts';
+import { maxAgentIdBytes, maxKeyBytes, maxMethodBytes, maxSubjectBytes, maxTraceBytes } from './limits.ts';
 import { wireCodes } from './outcome.ts';
 
 /** Frames up to this size are not timed, because measuring would cost more than it saves. Bytes. */
@@ -152,7 +152,7 @@ function readMessage<Type>(
   isHere: (agent: AgentId) => boolean,
 ): RequestFrame & { readonly type: Type; readonly id: number } {
   const flags = reader.u8();
-  if (flags > 63) throw new MalformedFrame('Unknown flags.');
+  if (flags > 127) throw new MalformedFrame('Unknown flags.');
   const agent = readAgent();
   return {
     type,
@@ -165,6 +165,7 @@ function readMessage<Type>(
     trace: flags & flag.trace ? readTrace() : undefined,
     isForwarded: flags & flag.forwarded ? true : undefined,
     claim: flags & flag.claim ? reader.u64() : undefined,
+    subject: flags & flag.subject ? reader.text(maxSubjectBytes) : undefined,
     message: isHere(agent) ? reader.value() : undefined,
     memoryBytes: reader.memoryBytes,
   };

@@ -6,7 +6,7 @@
  *
  * | type | from | fields after the type byte |
  * |---|---|---|
- * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], [claim], value |
+ * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], [claim], [subject], value |
  * | 2 cast | opener | as request; the reply comes when it is in the mailbox, remaining ms bound its handler |
  * | 3 cancel | opener | id u32 |
  * | 4 reply | either | id u32, flags u8, [head], value |
@@ -28,7 +28,8 @@
  * | 21 accepted | acceptor | credit u32 for the items of the opener |
  *
  * Flags of 1, 2 and 16: 1 method, 2 key, 4 from, 8 trace (two texts), 16 forwarded, 32 claim (u64, only to a host of
- * agents that sleep). Flags of 4 and 5: 1 head (epoch u64 and seq u64 of the sender's registry feed). The caller waits
+ * agents that sleep), 64 subject (text).
+ * Flags of 4 and 5: 1 head (epoch u64 and seq u64 of the sender's registry feed). The caller waits
  * for that position to replicate before it settles the call.
  */
 
@@ -97,7 +98,7 @@ export type Frame =
 
 export const noBound = 0xffff_ffff;
 
-export const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, head: 1 } as const;
+export const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, subject: 64, head: 1 } as const;
 
 /** One writer is enough, because each frame is encoded synchronously. */
 const writer = new PayloadWriter();
@@ -122,14 +123,15 @@ function write(maxBytes: number, fill: (out: PayloadWriter) => void, form: Form 
 }
 
 function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader): void {
-  const { method, idempotencyKey, callerAgent, trace, isForwarded, claim } = header;
+  const { method, idempotencyKey, callerAgent, trace, isForwarded, claim, subject } = header;
   out.u8(
     (method === '' ? 0 : flag.method) |
       (idempotencyKey === undefined ? 0 : flag.key) |
       (callerAgent === undefined ? 0 : flag.from) |
       (trace === undefined ? 0 : flag.trace) |
       (isForwarded ? flag.forwarded : 0) |
-      (claim === undefined ? 0 : flag.claim),
+      (claim === undefined ? 0 : flag.claim) |
+      (subject === undefined ? 0 : flag.subject),
   );
   out.text(agent);
   if (method !== '') out.text(method);
@@ -140,6 +142,7 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader): void
     out.text(trace.tracestate ?? '');
   }
   if (claim !== undefined) out.u64(claim);
+  if (subject !== undefined) out.text(subject);
 }
 
 /** Writes the remaining time in whole milliseconds, at least 1, so that rounding cannot make a deadline expire. */

@@ -237,6 +237,7 @@ class StreamRun extends Invocation {
       // Streams cannot be replayed, so idempotency keys are ignored.
       idempotencyKey: undefined,
       trace: frame.trace,
+      subject: frame.subject,
       beganAt: host.now(),
     };
     super(host.dispatcher, frame.agent, frame.message, header.beganAt + frame.remainingMs, header);

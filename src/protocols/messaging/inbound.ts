@@ -202,6 +202,7 @@ abstract class InboundInvocation extends Invocation {
       callerAgent: frame.callerAgent,
       idempotencyKey: frame.idempotencyKey,
       trace: frame.trace,
+      subject: frame.subject,
       claim: frame.claim,
       beganAt: host.now(),
     };
@@ -301,8 +302,8 @@ class InboundCast extends InboundInvocation {
 
   /** Forwards the cast to the agent's new node. The sender has its acknowledgement and will not send it again. */
   #sendOn(message: unknown): boolean {
-    const { agent, beganAt, deadlineAt, method, callerAgent, trace } = this;
-    const options = { method, ...(callerAgent && { from: callerAgent }), ...(trace && { trace }) };
+    const { agent, beganAt, deadlineAt, method, callerAgent, trace, subject } = this;
+    const options = { method, subject, ...(callerAgent && { from: callerAgent }), ...(trace && { trace }) };
     const outgoing = new Outgoing(this.callerNode, agent, message, beganAt, deadlineAt, options, undefined);
     outgoing.isForwarded = true;
     const onError = (error: QuorateError): void => this.dispatcher.report(error, agent);

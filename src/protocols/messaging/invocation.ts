@@ -24,6 +24,7 @@ export interface MessageHeader {
   readonly method: string;
   readonly callerNode: CallerNode;
   readonly callerAgent: AgentId | undefined;
+  readonly subject?: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** The `claimedAt` of the only registration that may take the message (see `send-queues.ts`). */
@@ -80,6 +81,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   message: unknown;
   readonly callerNode: CallerNode;
   callerAgent: AgentId | undefined;
+  readonly subject: string | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
   readonly claim: number | undefined;
@@ -130,6 +132,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.idempotencyKey = header.idempotencyKey;
     this.trace = header.trace;
     this.claim = header.claim;
+    this.subject = header.subject;
   }
 
   /** Whether the handler may reply with a stream. */

@@ -99,6 +99,8 @@ export const maxAgentIdBytes = 256;
 export const maxMethodBytes = 256;
 export const maxKeyBytes = 256;
 export const maxTraceBytes = 512;
+/** For 256 characters. */
+export const maxSubjectBytes = 768;
 /** Maximum size of a frame's header fields, in bytes. */
 export const maxHeaderBytes = 2_048;
 

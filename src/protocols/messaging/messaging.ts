@@ -31,6 +31,8 @@ export interface CallContext {
   readonly callerNode: CallerNode;
   /** The calling agent, as claimed by its node. Undefined if the application itself made the call. */
   readonly callerAgent: AgentId | undefined;
+  /** The subject of a client's token, or the one that a member has stated. Nested calls do not inherit it. */
+  readonly subject?: string | undefined;
   /**
    * Aborts at the deadline, when the caller cancels or disconnects, and when the agent is unregistered. The reason is a
    * `QuorateError`. With an idempotency key, a disconnect does not abort it, because the caller may retry to get the

@@ -23,6 +23,7 @@ export class Outgoing implements TimedHeader {
   claim: number | undefined = undefined;
   seq = 0;
   readonly callerAgent: AgentId | undefined;
+  readonly subject: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** On the monotonic clock, like `deadlineAt`. */
@@ -47,6 +48,7 @@ export class Outgoing implements TimedHeader {
     this.beganAt = beganAt;
     this.deadlineAt = deadlineAt;
     this.scope = scope;
+    this.subject = options?.subject;
     if (options === undefined) {
       this.method = '';
       this.callerAgent = scope?.agent;
@@ -105,7 +107,15 @@ export function copyOptions<Options extends CastOptions | undefined>(options: Op
   return { ...options, resolve: defensiveCopy(resolve), trace: defensiveCopy(trace), signal };
 }
 
-const common = { method: true, resolve: true, trace: true, from: true, signal: true, timeoutMs: true } as const;
+const common = {
+  method: true,
+  resolve: true,
+  trace: true,
+  from: true,
+  subject: true,
+  signal: true,
+  timeoutMs: true,
+} as const;
 const ofCalls = { idempotencyKey: true, retries: true } as const;
 const ofMany = { limit: true, concurrency: true } as const;
 const castNames: OptionNames<CastOptions> = { ...common, onAnswered: true };
@@ -127,9 +137,15 @@ const optionNames = {
 export function checkMessageOptions(sort: keyof typeof optionNames, options: CallOptions & CallAllOptions): void {
   refuseUnknown(sort, options, optionNames[sort]);
   const wrong: Problems = {};
-  const { timeoutMs } = options;
+  const { timeoutMs, subject } = options;
   if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= maxTimeoutMs)) {
     wrong['timeoutMs'] = `must be above 0 and at most ${maxTimeoutMs} milliseconds`;
+  }
+  if (
+    subject !== undefined &&
+    !(typeof subject === 'string' && /^.{1,256}$/s.test(subject) && subject.isWellFormed())
+  ) {
+    wrong['subject'] = 'must be a well-formed string of 1 to 256 characters';
   }
   checkWhole(wrong, 'retries', options.retries, 0, 100);
   checkWhole(wrong, 'limit', options.limit, 1, 100);

@@ -9,7 +9,7 @@ import type { RowDeadline } from '../../../protocols/coordination/machine/row-re
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import type { JournalCommand, Serves } from './commands.ts';
-import { takesLarge } from './large-runs.ts';
+import { levelOfWorker } from './large-runs.ts';
 import { assign, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Run } from './run.ts';
@@ -93,19 +93,19 @@ function takeFree(change: Change, node: NodeId): void {
   const worker = workers.get(node);
   if (worker === undefined) return;
   const found = new Set<number>();
-  for (const number of freeFor(rows, workers.servedBy(node), takesLarge(worker))) {
+  for (const number of freeFor(rows, workers.servedBy(node), levelOfWorker(worker))) {
     if (found.add(number).size === maxRunsAtOnce) break;
   }
   for (const number of [...found].sort((a, b) => a - b)) assign(change, runs.get(number) as Run);
   if (found.size === maxRunsAtOnce) context.schedule(timer('takes', node, time), asWorker(node));
 }
 
-function* freeFor(rows: RowReader, serves: Serves, takesLarge: boolean): Generator<number, void> {
+function* freeFor(rows: RowReader, serves: Serves, highest: number): Generator<number, void> {
   for (const [workflow, since, latest] of serves) {
     if (since > latest || rows.first(free, [workflow]) === undefined) continue;
-    for (const large of takesLarge ? [0, 1] : [0]) {
-      for (const [key] of rows.range(free, [workflow, large, 0])) yield key[3];
-      for (const [[, , version, number]] of rows.range(free, [workflow, large], { from: [workflow, large, since] })) {
+    for (let level = 0; level <= highest; level++) {
+      for (const [key] of rows.range(free, [workflow, level, 0])) yield key[3];
+      for (const [[, , version, number]] of rows.range(free, [workflow, level], { from: [workflow, level, since] })) {
         if (version > latest) break;
         yield number;
       }

@@ -117,6 +117,7 @@ export const journalCommands = v.variant('kind', [
     /** For a child run: the id of the parent run, and the token of the parent's owner. */
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
+    subject: v.optional(name),
     /** The library made the id up, so it will not be used again. */
     generated: flag,
     /** The parent may undo this child after it has ended. */
@@ -336,7 +337,7 @@ export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record]. */
+  /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject]. */
   runs: v.array(
     v.tuple([
       v.string(),
@@ -347,6 +348,7 @@ export const ownedSchema = v.strictObject({
       v.optional(v.array(entryRow.schema)),
       v.optional(integer),
       v.optional(v.tuple([v.string(), integer])),
+      v.optional(v.string()),
     ]),
   ),
   next: v.optional(integer),

@@ -199,7 +199,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     const run = readRun(rows, number) as Run;
     const { id, workflow, version, length, isMarked } = run;
     const listed: Value[] = [id, workflow, version, token, length];
-    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow + (run.agent ?? ''));
+    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow + (run.agent ?? '') + (run.subject ?? ''));
     // It is started and taken.
     if (token > known && length === 2) {
       const first = [0, 1]
@@ -211,6 +211,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     // Only nodes that take large runs own such a run.
     if (isMarked) listed.splice(5, 1, listed[5], number);
     if (run.agent !== undefined) listed.push([run.agent, run.hold]);
+    if (run.subject !== undefined) listed.splice(5, 3, listed[5], listed[6], listed[7], run.subject);
     runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }

@@ -98,6 +98,8 @@ export interface Run {
   parkedUntil: number | undefined;
   /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
   forAgent: string | undefined;
+  /** The user for whom it runs. */
+  subject: string | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -152,6 +154,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   hold: undefined,
   parkedUntil: undefined,
   forAgent: undefined,
+  subject: undefined,
 });
 
 // Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
@@ -165,6 +168,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
+  run.subject,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -190,7 +194,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
   firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
-  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49],
+  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -3,6 +3,7 @@
 import type { Value } from '../../../base/value.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
 import { runsOfAgent } from '../../states/holds.ts';
+import { levelOfRun } from './large-runs.ts';
 import { agentOf, isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
 import { byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
 
@@ -18,7 +19,7 @@ interface IndexKeys {
 const unindexed: IndexKeys = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
 
 function indexKeysOf(run: Run): IndexKeys {
-  const { number, workflow, version, owner, token, ended, refusal, isLarge, isForgotten, copying } = run;
+  const { number, workflow, version, owner, token, ended, refusal, isForgotten, copying } = run;
   // A stuck run waits until it is resumed.
   const isFree = owner === undefined && ended === undefined && refusal === undefined && copying === undefined;
   const state = stateOf(run);
@@ -27,7 +28,7 @@ function indexKeysOf(run: Run): IndexKeys {
     isOpen: ended === undefined,
     halted: isHalted(state) ? [state, number] : undefined,
     owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
-    free: isFree && run.agent === undefined ? [workflow, Number(isLarge), version, number] : undefined,
+    free: isFree && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
   };
 }
 

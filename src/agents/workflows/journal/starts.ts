@@ -71,6 +71,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     forget(change, known);
   }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
+  run.subject = command.subject;
   if (parent !== undefined) {
     run.isUndoable = undoable === true;
     run.forAgent = agentOf(parent);
@@ -87,7 +88,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
 export function startCall(
   change: Change,
   node: NodeId,
-  { id, workflow, input, trace }: JournalCommand & { kind: 'journal.start' },
+  { id, workflow, input, trace, subject }: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
   const { rows, time } = change;
@@ -101,15 +102,19 @@ export function startCall(
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
-  giveTo(run, { agent, version, forAgent: undefined });
+  giveTo(run, { agent, version, forAgent: undefined, subject });
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   advance(change, agent, run);
   return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
 }
 
 /** The keys of its steps always have its number, so that no id of an agent's runs needs to be remembered. */
-function giveTo(run: Run, { agent, version, forAgent }: Pick<Run, 'agent' | 'version' | 'forAgent'>): void {
+function giveTo(
+  run: Run,
+  { agent, version, forAgent, subject }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent'>,
+): void {
   run.forAgent = forAgent;
+  run.subject = subject;
   if (agent === undefined) return;
   Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }

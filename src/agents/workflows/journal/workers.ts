@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
 import type { Serves } from './commands.ts';
-import { takesLarge } from './large-runs.ts';
+import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import type { Run } from './run.ts';
 import { isSame } from './runs.ts';
 import { type Offer, offers, served, spare, workers } from './tables.ts';
@@ -110,7 +110,7 @@ export class Workers {
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
   choose(run: Run, { last, to = run.holder, claimant }: Wishes): Choice | undefined {
-    const able = this.#candidatesFor(run.workflow).filter(({ worker }) => takesLarge(worker) || !run.isLarge);
+    const able = this.#candidatesFor(run.workflow).filter(({ worker }) => levelOfWorker(worker) >= levelOfRun(run));
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
     let least = 0;

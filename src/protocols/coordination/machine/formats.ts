@@ -37,6 +37,8 @@ export interface Features {
   readonly expiresReplies: boolean;
   /** The alarms that have failed for good are listed. */
   readonly failedAlarms: boolean;
+  /** The saves and deletions of agents have events. */
+  readonly saveEvents: boolean;
 }
 
 const inFormat6: Features = {
@@ -47,6 +49,7 @@ const inFormat6: Features = {
   deletionMarks: false,
   expiresReplies: false,
   failedAlarms: false,
+  saveEvents: false,
 };
 const inFormat7: Features = {
   stamps: true,
@@ -56,6 +59,7 @@ const inFormat7: Features = {
   deletionMarks: true,
   expiresReplies: true,
   failedAlarms: true,
+  saveEvents: true,
 };
 
 export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
@@ -80,7 +84,12 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('schedules.'))
     return !['schedules.ring', 'schedules.follow', 'schedules.failed'].includes(kind) && recalls === undefined;
   if (kind.startsWith('journal.'))
-    return !('agent' in request || 'commits' in request || entries?.some((entry) => 'parks' in entry));
+    return !(
+      'agent' in request ||
+      'subject' in request ||
+      'commits' in request ||
+      entries?.some((entry) => 'parks' in entry)
+    );
   if (kind.startsWith('states.'))
     return !(kind === 'states.lists' || kind === 'states.items' || 'lists' in request || 'ends' in request);
   return !kind.startsWith('sessions.');

@@ -1,6 +1,6 @@
 /** What follows from a run: its notes, the run that continues or repeats it, its undoing, and the next use of its id. */
 import { describe, expect, it } from 'vitest';
-import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
+import { firstTurn, subjectsTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { day, FormerMachine, hour, Journals, nodes } from './journals.ts';
@@ -61,6 +61,15 @@ function running(): Scene {
   scene.start('a');
   return scene;
 }
+
+it('keeps a run with a subject from workers that would not tell it', () => {
+  const scene = running();
+  scene.start('b', { subject: 'ada' });
+  scene.attend(0);
+  expect(scene.head('b').state).toBe('waiting');
+  scene.attend(1, { turn: subjectsTurn });
+  expect(scene.owned(1).map((run) => run.at(-1))).toEqual(['ada']);
+});
 
 it('notes change nothing, and look like waits of no call to a reader of format 5', () => {
   const scene = running();

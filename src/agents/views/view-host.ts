@@ -1,0 +1,47 @@
+/**
+ * Makes the published view of an agent from its stored state. No view is stored, so none outlives its agent or the code
+ * that made it, and no agent has to wake.
+ */
+import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import type { Value } from '../../base/value.ts';
+import { isReleased } from '../../protocols/coordination/client/answers.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { CallContext } from '../../protocols/messaging/messaging.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import type { HostedKind } from '../kind-options.ts';
+import { kindOfId } from '../sleep/kinds.ts';
+import type { AgentRecords } from '../states/agent-records.ts';
+import { isNewerState, migrated } from '../states/versions.ts';
+
+export const viewsId = 'quorate\tviews';
+
+const viewRequest = v.object({ id: v.string(), known: v.optional(v.string()) });
+/** It has no view if the version is the known one. Undefined if this host cannot tell now. */
+export const viewAnswer = v.optional(v.object({ version: v.string(), view: v.optional(v.instance(Uint8Array)) }));
+
+interface Parts {
+  readonly registry: Pick<LocalRegistry, 'serve'>;
+  readonly records: Pick<AgentRecords, 'peek'>;
+}
+
+export function serveViews({ registry, records }: Parts, kinds: ReadonlyMap<string, HostedKind>): void {
+  const answer = async (request: unknown, signal: AbortSignal) => {
+    const { id, known } = v.parse(viewRequest, request);
+    const config = kinds.get(kindOfId(id))?.config;
+    if (config?.publish === undefined) return undefined;
+    const stored = await records.peek(id, config.name, { merge: config.merge, signal });
+    const version = `${config.publishes} ${stored.version}`;
+    if (version === known) return { version };
+    const state = migrated(config, await stored.load()) ?? (copyPayload(config.initialState) as Value);
+    const view = state === undefined ? undefined : config.publish(state);
+    return { version, view: encodeLarge(`The view of agent '${id}'`, view) };
+  };
+  registry.serve(viewsId, (request: unknown, { signal }: CallContext) =>
+    answer(request, signal).catch(
+      ignoring(isExpected, isReleased, isNewerState, 'TIMED_OUT', 'STOPPED', () => signal.aborted),
+    ),
+  );
+}
