@@ -5,6 +5,7 @@
 import { A2A_CONTENT_TYPE, formatSSEErrorEvent, formatSSEEvent, SendMessageRequest } from '@a2a-js/sdk';
 import {
   A2A_ERROR_CODE,
+  A2AError,
   ContentTypeNotSupportedError,
   fromJsonRpcErrorResponse,
   RequestMalformedError,
@@ -19,6 +20,7 @@ import {
   validateVersion,
 } from '@a2a-js/sdk/server';
 import { messageOf } from '../../base/errors.ts';
+import { redacted } from '../../control/access/redact.ts';
 
 export interface Call {
   readonly request: Request;
@@ -28,6 +30,8 @@ export interface Call {
   readonly handler: A2ARequestHandler;
   /** Aborting it ends the handler's waits. It is aborted when the response is complete. */
   readonly over: AbortController;
+  /** Set for a client with a grant. It aborts when the token ends. */
+  readonly grant: AbortSignal | undefined;
 }
 
 type Answer = { readonly result?: unknown; readonly error?: ReturnType<typeof toJsonRpcError> };
@@ -97,8 +101,25 @@ export function refusal(status: number, message: string, headers: Record<string,
   return Response.json(toRestErrorBody(new Error(message), status), { status, headers });
 }
 
+/** The SDK turns any error of a handler into an answer with its message. This keeps those that are not A2A's own. */
+function noting(faults: unknown[], handler: A2ARequestHandler): A2ARequestHandler {
+  const note = (error: unknown): never => {
+    if (!(error instanceof A2AError)) faults.push(error);
+    throw error;
+  };
+  return new Proxy(handler, {
+    get:
+      (_, name) =>
+      (...given: unknown[]) => {
+        const result = Reflect.get(handler, name).apply(handler, given);
+        return result instanceof Promise ? result.catch(note) : result;
+      },
+  });
+}
+
+/** For a client with a grant, it rejects with the errors that are not A2A's own. The caller must redact them. */
 export async function answerCall(call: Call): Promise<Response> {
-  const { request, handler, over } = call;
+  const { request, handler, over, grant } = call;
   const binding = call.path === '' ? jsonRpc() : rest;
   const respond = (answer: Answer): Response => {
     over.abort();
@@ -117,11 +138,16 @@ export async function answerCall(call: Call): Promise<Response> {
     const context = new ServerCallContext(version ? { requestedVersion: version } : {});
     validateVersion(context.requestedVersion, await handler.getAgentCard(), binding.name);
     checkParams(rpc.params);
-    const answer = await new JsonRpcTransportHandler(handler).handle(typeof rpc === 'object' ? rpc : {}, context);
+    const faults: unknown[] = [];
+    const transport = new JsonRpcTransportHandler(grant ? noting(faults, handler) : handler);
+    const answer = await transport.handle(typeof rpc === 'object' ? rpc : {}, context);
+    grant?.throwIfAborted();
+    if (faults.length > 0) throw faults[0];
     if (!(Symbol.asyncIterator in answer)) return respond(answer as Answer);
     // An error before the first event is an ordinary response.
-    return eventStream(await answer.next(), answer, binding, over);
+    return eventStream(await answer.next(), answer, binding, call);
   } catch (error) {
+    if (grant && !(error instanceof A2AError || error instanceof SyntaxError)) throw grant.reason ?? error;
     if (!(error instanceof SyntaxError)) return respond({ error: toJsonRpcError(error) });
     const malformed = toJsonRpcError(new RequestMalformedError(`The body is not JSON: ${messageOf(error)}`));
     return respond({
@@ -147,7 +173,7 @@ function eventStream(
   first: IteratorResult<unknown>,
   others: AsyncGenerator<unknown, void>,
   binding: Binding,
-  over: AbortController,
+  { over, grant }: Call,
 ): Response {
   const encoder = new TextEncoder();
   let next: IteratorResult<unknown> | undefined = first;
@@ -170,8 +196,10 @@ function eventStream(
       try {
         const { done, value } = next ?? (await others.next());
         next = undefined;
+        grant?.throwIfAborted();
         if (!done && isOpen) return stream.enqueue(encoder.encode(formatSSEEvent(binding.bodyOf(value as Answer))));
-      } catch (error) {
+      } catch (thrown) {
+        const error = grant ? redacted(grant.reason ?? thrown) : thrown;
         if (isOpen)
           stream.enqueue(encoder.encode(formatSSEErrorEvent(binding.bodyOf({ error: toJsonRpcError(error) }))));
       }

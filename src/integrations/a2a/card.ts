@@ -1,12 +1,25 @@
 /** Describes an agent of the mesh to A2A clients. */
 import { AgentCard } from '@a2a-js/sdk';
 import { RequestMalformedError } from '@a2a-js/sdk/errors';
-import type { AgentRecord, Criteria } from '../../index.ts';
+import { demand } from '../../control/access/guard.ts';
+import type { AgentRecord, Criteria, Principal } from '../../index.ts';
 
 export interface ServedAgent {
   readonly id: string;
   /** Undefined while the agent sleeps, or moves to another node. */
   readonly record: AgentRecord<unknown> | undefined;
+  /** Set if the request has a grant. */
+  readonly client?: Principal;
+}
+
+/** Returns the agent with only the methods that a client may call. Throws `NOT_PERMITTED` if it is not granted at all. */
+export function grantedTo(client: Principal, { id, record }: ServedAgent, usualMethod = ''): ServedAgent {
+  const calling = { verb: 'call', resource: 'agents', name: id } as const;
+  const mayCall = (part: string): boolean => client.may({ ...calling, part });
+  const methods = Object.entries(record?.methods ?? {}).filter(([name]) => mayCall(name));
+  if (methods.length === 0 && !mayCall(usualMethod) && !client.may({ ...calling, verb: 'read' }))
+    demand(client, calling);
+  return { id, client, record: record && { ...record, methods: Object.fromEntries(methods) } };
 }
 
 /** `KIND@*` stands for any replica of a kind, and has no record of its own. */

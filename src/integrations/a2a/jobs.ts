@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh, NewTask, Task, Tasks } from '../../index.ts';
-import { TaskLog } from './task-log.ts';
+import { isLogName, TaskLog } from './task-log.ts';
 import { runTurn, type Turn } from './turn.ts';
 
 type Job = { readonly log: string } & ({ readonly turn: string } | { readonly keepMs: number });
@@ -52,6 +52,8 @@ export class Jobs {
 
   async #run(job: Task<Job, void>): Promise<void> {
     const { input } = job;
+    // A client that may add to every queue must not call agents through this one. Its tasks have its subject as group.
+    if (job.group !== input.log || !isLogName(input.log)) return;
     if ('keepMs' in input) return this.#expire(input.log, input.keepMs);
     const turn: Turn = JSON.parse(input.turn);
     const { event } = turn;

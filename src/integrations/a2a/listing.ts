@@ -3,7 +3,7 @@ import { type ListTasksRequest, type ListTasksResponse, Task, TaskState, taskSta
 import { RequestMalformedError } from '@a2a-js/sdk/errors';
 import { LRUCache } from 'lru-cache';
 import type { StreamStatus } from '../../index.ts';
-import { type HasStreams, logPrefix, TaskLog } from './task-log.ts';
+import { type HasStreams, logPrefix, TaskLog, type TaskOwner } from './task-log.ts';
 
 type PageCursor = Pick<StreamStatus, 'changedAt' | 'name'>;
 
@@ -22,12 +22,12 @@ export class Listing {
     this.#mesh = mesh;
   }
 
-  async list(agent: string, request: ListTasksRequest): Promise<ListTasksResponse> {
+  async list(owner: TaskOwner, request: ListTasksRequest): Promise<ListTasksResponse> {
     const { pageSize = 50, pageToken, historyLength, includeArtifacts } = request;
     if (!Number.isInteger(pageSize) || pageSize < 1 || pageSize > 100)
       throw new RequestMalformedError('pageSize must be a whole number from 1 to 100.');
     const last = pageToken ? cursorOf(pageToken) : undefined;
-    const all = await this.#matching(agent, request);
+    const all = await this.#matching(owner, request);
     const rest = all.filter((log) => last === undefined || newestFirst(last, log) < 0).sort(newestFirst);
     let bytes = 0;
     const page = rest.slice(0, pageSize).filter((log, index) => {
@@ -43,14 +43,14 @@ export class Listing {
     return { tasks, nextPageToken, pageSize, totalSize: all.length };
   }
 
-  async #matching(agent: string, request: ListTasksRequest): Promise<StreamStatus[]> {
+  async #matching(owner: TaskOwner, request: ListTasksRequest): Promise<StreamStatus[]> {
     const { contextId, status, statusTimestampAfter } = request;
     const since = statusTimestampAfter ? Date.parse(statusTimestampAfter) : 0;
     if (Number.isNaN(since)) throw new RequestMalformedError('statusTimestampAfter must be a time in ISO 8601.');
     if (status === TaskState.UNRECOGNIZED)
       throw new RequestMalformedError('status must be a state, such as TASK_STATE_WORKING.');
     const logs: StreamStatus[] = [];
-    for await (const log of this.#mesh.streams.list({ prefix: logPrefix(agent, contextId) }))
+    for await (const log of this.#mesh.streams.list({ prefix: logPrefix(owner, contextId) }))
       if (log.changedAt >= since) logs.push(log);
     if (status === TaskState.TASK_STATE_UNSPECIFIED) return logs;
     const matching: StreamStatus[] = [];
@@ -71,7 +71,7 @@ export class Listing {
 }
 
 function cursorOf(token: string): PageCursor {
-  const [, time, name] = /^([\d.]+) (a2a\/.+)$/.exec(Buffer.from(token, 'base64url').toString()) ?? [];
+  const [, time, name] = /^([\d.]+) ((?:quorate\/)?a2a\/.+)$/.exec(Buffer.from(token, 'base64url').toString()) ?? [];
   if (name === undefined) throw new RequestMalformedError('pageToken must be the nextPageToken of an earlier page.');
   return { changedAt: Number(time), name };
 }

@@ -5,10 +5,13 @@ import { messageOf } from '../../base/errors.ts';
 import type { Criteria } from '../../index.ts';
 
 export interface A2aOptions {
-  /** The agents to serve: ids, or the criteria of `registry.query`. Default: none. */
+  /** The agents to serve: ids, or the criteria of `registry.query`. Default: none, or without `token` all that are granted. */
   readonly agents?: readonly string[] | Criteria;
-  /** What clients must send as `Authorization: Bearer …`. With `false`, anybody may call. Cards are always public. */
-  readonly token: string | false;
+  /**
+   * A secret that allows all served agents, as `Authorization: Bearer …`. The tokens of `mesh.access` work with or
+   * without it. With `false`, anybody may call, and no token is read.
+   */
+  readonly token?: string | false | undefined;
   /**
    * The address at which clients reach this handler, for the cards: `https://example.com/a2a`. Default: that of the
    * request, if its host is an IP address or `localhost`.
@@ -34,7 +37,7 @@ export interface A2aOptions {
   readonly onError?: (error: unknown) => void;
 }
 
-export type Settings = Required<A2aOptions>;
+export type Settings = Required<Omit<A2aOptions, 'agents'>> & { readonly agents: A2aOptions['agents'] };
 
 const day = 86_400_000;
 const isIds = (given: unknown[]): boolean => given.every((id) => typeof id === 'string' && id !== '');
@@ -46,8 +49,8 @@ const schema = v.object({
       return isRight ? undefined : "must be a list of ids, such as ['translator'], or criteria";
     }),
   ),
-  token: custom<string | false>((given) =>
-    given === false || (typeof given === 'string' && /^[!-~]+$/.test(given))
+  token: custom<string | false | undefined>((given) =>
+    given === undefined || given === false || (typeof given === 'string' && /^[!-~]+$/.test(given))
       ? undefined
       : 'must be a secret of ASCII characters without spaces, or false to let anybody call',
   ),
@@ -73,12 +76,12 @@ const warn = (error: unknown): void => process.emitWarning(`This node cannot tak
 
 export function settingsOf(options: A2aOptions): Settings {
   const {
-    agents = [],
+    agents = options.token === undefined ? undefined : [],
     url,
     method,
     onError = warn,
     ...others
-  } = checkCall('a2aHandler', schema, { ...options, token: options?.token });
+  } = checkCall('a2aHandler', schema, { ...options, token: options.token });
   return {
     ...others,
     agents: agents as Settings['agents'],

@@ -23,11 +23,21 @@ import {
 } from '@a2a-js/sdk/errors';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import { QuorateError } from '../../base/errors.ts';
-import { methodOf, type ServedAgent } from './card.ts';
+import { demand } from '../../control/access/guard.ts';
+import { methodOf, onlyMethodOf, type ServedAgent } from './card.ts';
 import type { Jobs } from './jobs.ts';
 import type { Listing } from './listing.ts';
 import { hasContent } from './replies.ts';
-import { digestOf, type HasStreams, isLogName, logPrefix, TaskLog, taskIdOf, uuidOf } from './task-log.ts';
+import {
+  digestOf,
+  type HasStreams,
+  isLogName,
+  logPrefix,
+  TaskLog,
+  type TaskOwner,
+  taskIdOf,
+  uuidOf,
+} from './task-log.ts';
 import type { MessageJson } from './task-state.ts';
 
 /** What all requests to a handler share. */
@@ -50,6 +60,7 @@ export class AgentRequests implements A2ARequestHandler {
   readonly deleteTaskPushNotificationConfig: () => Promise<never> = noPush;
   readonly #service: Service;
   readonly #agent: ServedAgent;
+  readonly #owner: TaskOwner;
   readonly #card: AgentCard;
   readonly #signal: AbortSignal;
 
@@ -57,6 +68,7 @@ export class AgentRequests implements A2ARequestHandler {
   constructor(service: Service, agent: ServedAgent, card: AgentCard, signal: AbortSignal) {
     this.#service = service;
     this.#agent = agent;
+    this.#owner = agent.client === undefined ? [agent.id] : [agent.id, agent.client.subject];
     this.#card = card;
     this.#signal = signal;
   }
@@ -97,11 +109,12 @@ export class AgentRequests implements A2ARequestHandler {
 
   async listTasks(request: ListTasksRequest): Promise<ListTasksResponse> {
     checkHistoryLength(request.historyLength);
-    return this.#service.listing.list(this.#agent.id, request);
+    return this.#service.listing.list(this.#owner, request);
   }
 
   async cancelTask({ id }: CancelTaskRequest): Promise<Task> {
     const log = await this.#load(id);
+    this.#demandCall(log.task.turns[0]?.method);
     if (!log.task.hasEnded) await this.#service.jobs.cancel(log);
     const task = await log.catchUp();
     if (task.state !== 'CANCELED') throw new TaskNotCancelableError(`Task ${id} has ended already.`);
@@ -116,9 +129,14 @@ export class AgentRequests implements A2ARequestHandler {
     throw new QuorateError('STOPPED', 'This server is stopping. The task goes on: subscribe to it again.');
   }
 
+  #demandCall(method: string | undefined): void {
+    const { id, client } = this.#agent;
+    if (client !== undefined) demand(client, { verb: 'call', resource: 'agents', name: id, part: method });
+  }
+
   async #load(id: string): Promise<TaskLog> {
     if (id.trim() === '') throw new RequestMalformedError('The id of the task is missing.');
-    const name = logPrefix(this.#agent.id) + id;
+    const name = logPrefix(this.#owner) + id;
     const log = isLogName(name) ? new TaskLog(this.#service.mesh, name) : undefined;
     if (log !== undefined && (await log.catchUp()).exists) return log;
     throw new TaskNotFoundError(`This agent has no task ${id.slice(0, 100)}. It may have expired.`);
@@ -128,13 +146,13 @@ export class AgentRequests implements A2ARequestHandler {
   async #submit(request: SendMessageRequest): Promise<TaskLog> {
     const { mesh, jobs, attempts, deduplicate } = this.#service;
     const sent = messageIn(request);
-    const { id: agent } = this.#agent;
+    const { id: agent, record, client } = this.#agent;
     // Clients that copy an example send other messages under the same id.
-    const key = digestOf(agent, sent.messageId, sent.parts, sent.metadata, deduplicate || crypto.randomUUID());
+    const key = digestOf(...this.#owner, sent.messageId, sent.parts, sent.metadata, deduplicate || crypto.randomUUID());
     const context = sent.contextId ?? uuidOf(digestOf(key));
     const log = sent.taskId
       ? await this.#load(sent.taskId)
-      : new TaskLog(mesh, logPrefix(agent) + taskIdOf(context, key));
+      : new TaskLog(mesh, logPrefix(this.#owner) + taskIdOf(context, key));
     const task = sent.taskId ? log.task : await log.catchUp();
     const ids = task.exists ? task.ids : { taskId: taskIdOf(context, key), contextId: context };
     if (sent.contextId !== undefined && sent.contextId !== ids.contextId)
@@ -143,11 +161,13 @@ export class AgentRequests implements A2ARequestHandler {
     const turn = task.turns.length;
     if (turn === 0 || task.isAsking) {
       const skill = sent.metadata?.skill ?? request.metadata?.skill;
-      const method = task.turns[0]?.method ?? (methodOf(this.#agent, skill) || (this.#service.method ?? ''));
+      const usual = this.#service.method ?? (client === undefined ? '' : onlyMethodOf(record));
+      const method = task.turns[0]?.method ?? (methodOf(this.#agent, skill) || usual);
+      this.#demandCall(method);
       await jobs.submit(log, {
         agent,
         attempts,
-        event: { type: 'message', turn, key, method, message: { ...sent, ...ids } },
+        event: { type: 'message', turn, key, method, subject: client?.subject, message: { ...sent, ...ids } },
       });
       const isDecided = (): boolean => task.turns.length > turn || task.hasEnded;
       await log.until(isDecided, this.#signal, 30_000);

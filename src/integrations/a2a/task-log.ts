@@ -1,6 +1,7 @@
 /** The events of an A2A task, in a topic of the mesh. */
 import { hash } from 'node:crypto';
 import { Message, Task } from '@a2a-js/sdk';
+import { prefixOfSubject } from '../../base/access/owned-ids.ts';
 import type { CallContext, Mesh, Stream } from '../../index.ts';
 import { type TaskEvent, TaskFold, type Update } from './task-state.ts';
 
@@ -13,13 +14,19 @@ export const uuidOf = (hex: string): string => hex.replace(/^(.{8})(.{4})(.{4})(
 /** The id of a task begins with a hash of its context, so the tasks of a context are a range of names. */
 export const taskIdOf = (contextId: string, key: string): string => uuidOf(digestOf(contextId).slice(0, 12) + key);
 
-/** Returns what the names of an agent's logs begin with, or those of one of its contexts. */
-export function logPrefix(agent: string, contextId?: string): string {
+/** Whose tasks belong together. All who have no grant share those of an agent. */
+export type TaskOwner = readonly [agent: string] | readonly [agent: string, subject: string];
+
+/**
+ * Returns what the names of an owner's logs begin with, or those of one of its contexts. A subject's names are internal,
+ * so that no grant of streams reaches them.
+ */
+export function logPrefix(owner: TaskOwner, contextId?: string): string {
   const context = contextId ? taskIdOf(contextId, '0'.repeat(20)).slice(0, 14) : '';
-  return `a2a/${digestOf(agent).slice(0, 24)}/${context}`;
+  return `${owner.length === 1 ? '' : 'quorate/'}a2a/${digestOf(...owner).slice(0, 24)}/${context}`;
 }
 
-export const isLogName = (name: string): boolean => /^a2a\/[\da-f]{24}\/[\da-f-]{36}$/.test(name);
+export const isLogName = (name: string): boolean => /^(quorate\/)?a2a\/[\da-f]{24}\/[\da-f-]{36}$/.test(name);
 
 /** Writes the log, and reads it into `task`. One loop reads at a time, and continues behind the previous one. */
 export class TaskLog {
@@ -76,7 +83,8 @@ export interface A2aTask extends Task {
 }
 
 /**
- * Returns the A2A task for which a handler was called, or undefined if the call did not come through A2A.
+ * Returns the A2A task for which a handler was called, or undefined if the call did not come through A2A. Clients
+ * choose their `contextId`, so that of a client with a grant has its subject in front.
  *
  * @example
  * await mesh.registry.register('booker', async (text: string, context) => {
@@ -91,5 +99,9 @@ export async function a2aTask(
   if (!isLogName(callerAgent)) return undefined;
   const task = await new TaskLog(mesh, callerAgent).catchUp();
   const turn = task.turns.at(-1);
-  return turn && { ...Task.fromJSON(task.toJson()), message: Message.fromJSON(turn.message) };
+  if (turn === undefined) return undefined;
+  const contextId = (turn.subject === undefined ? '' : prefixOfSubject(turn.subject)) + task.ids.contextId;
+  const found = { ...Task.fromJSON(task.toJson()), message: Message.fromJSON(turn.message) };
+  for (const part of [found, found.message, ...found.history]) part.contextId = contextId;
+  return found;
 }

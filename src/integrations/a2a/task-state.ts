@@ -41,6 +41,8 @@ export interface MessageEvent {
   /** The same for a message that is sent again. */
   readonly key: string;
   readonly method: string;
+  /** Set if its sender has a grant. */
+  readonly subject?: string | undefined;
   readonly message: MessageJson;
 }
 

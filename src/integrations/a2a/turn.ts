@@ -1,6 +1,7 @@
 /** Calls an agent for one message of a task, and writes what it says to the task's log. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
+import { redacted } from '../../control/access/redact.ts';
 import type { Mesh } from '../../index.ts';
 import { onlyMethodOf, targetOf } from './card.ts';
 import { inputOf, outputOf, partsOf } from './replies.ts';
@@ -50,14 +51,17 @@ export async function runTurn(
 /** Leaves the turn open if the agent was lost. */
 async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal: AbortSignal): Promise<void> {
   const { agent, event } = turn;
+  const { subject } = event;
   const deadline = performance.now() + retryForMs;
   for (let pauseMs = 50; !signal.aborted; pauseMs = Math.min(2 * pauseMs, 1_000)) {
     try {
       const record = mesh.registry.resolve(targetOf(agent));
-      const method = event.method || onlyMethodOf(record);
+      // A grant was checked for exactly the method of the event.
+      const method = subject === undefined ? event.method || onlyMethodOf(record) : event.method;
       const input = inputOf(event.message.parts, (method === '' ? record : record?.methods[method])?.inputSchema);
       for await (const item of mesh.stream(agent, input, {
         ...(method && { method }),
+        ...(subject !== undefined && { subject }),
         from: outputs.logName,
         signal,
       })) {
@@ -68,7 +72,8 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
       if (signal.aborted) break;
       if (isQuorateError(error, 'STOPPED') || outputs.hasFailed) throw error;
       if (isLost(error)) return outputs.flush();
-      if (!isPassing(error) || performance.now() > deadline) return outputs.end(endingOf(error));
+      if (!isPassing(error) || performance.now() > deadline)
+        return outputs.end(endingOf(subject === undefined ? error : redacted(error)));
       await sleep(pauseMs, undefined, { ref: false });
     }
   }
