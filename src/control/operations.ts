@@ -14,6 +14,7 @@ import { barrier } from './operations/barrier.ts';
 import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
+import { forGranted } from './operations/granted.ts';
 import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
@@ -42,6 +43,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     members,
     endMember,
     ...access,
+    ...forGranted(operationNamed),
     agents,
     agentsList,
     ...keyedAgents,
@@ -101,6 +103,13 @@ export async function* ask(
   input: unknown,
   context: OperationContext,
 ): AsyncGenerator<unknown, void> {
+  const operation = operationNamed(name);
+  const answer = operation.run(mesh, checkInput(operation, input), context);
+  if (answer instanceof Promise) yield await answer;
+  else yield* answer;
+}
+
+function operationNamed(name: string): Operation {
   const operation = operations.get(name);
   if (operation === undefined) {
     throw new QuorateError(
@@ -108,7 +117,5 @@ export async function* ask(
       `This node has no operation '${name}'. It has ${[...operations.keys()].join(', ')}. Does it run a different version from the caller?`,
     );
   }
-  const answer = operation.run(mesh, checkInput(operation, input), context);
-  if (answer instanceof Promise) yield await answer;
-  else yield* answer;
+  return operation;
 }

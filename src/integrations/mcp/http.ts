@@ -1,17 +1,22 @@
 /**
  * One HTTP server for all coding agent sessions on this machine. Other local users can reach loopback too, so every
- * request must carry the secret.
+ * request must carry the secret, or a token with a grant.
  *
  * `/mcp/ada` serves the tools for the agent `ada`, `/hook/ada` answers its hooks, and `/node` identifies the node.
+ * They need the secret. A grant reaches only `/mcp`, where its subject is the agent.
  */
 import { createMcpHandler, type McpServer } from '@modelcontextprotocol/server';
 import * as v from 'valibot';
 import type { ControlServer } from '../../admin.ts';
+import type { ControlClient } from '../../control/client.ts';
 import { answerHook } from '../repo/hook.ts';
 import { Checkout } from '../sessions/checkout.ts';
+import { GrantedSessions } from '../sessions/granted.ts';
 import type { Session } from '../sessions/session.ts';
 import { Sessions, type SessionsOptions } from '../sessions/sessions.ts';
+import { hasToken } from '../web/requests.ts';
 import { type Answer, type Route, serveWeb, type WebServer } from '../web/server.ts';
+import { answerGranted, type ToolRequest } from './granted.ts';
 import { plainJsonIn } from './lenient.ts';
 import { named, OpenCalls } from './open-calls.ts';
 import { mcpServer } from './server.ts';
@@ -25,18 +30,38 @@ export interface HttpOptions extends SessionsOptions {
   readonly secret: string;
   /** The control socket, if a node in this process serves one. */
   readonly control?: Pick<ControlServer, 'path'> | undefined;
+  /** The node that checks grants, and the usual queue of their sessions. Without it, only the secret is accepted. */
+  readonly grants?: { connect(): Promise<ControlClient>; readonly queue?: string | undefined };
   /** Creates the MCP server for a session. Default: `mcpServer`. */
   readonly serverFor?: (session: Session) => McpServer;
 }
 
 export async function serveHttp(served: HttpOptions): Promise<WebServer> {
-  const { port, secret, control, serverFor = mcpServer, ...options } = served;
+  const { port, secret, control, grants, serverFor = mcpServer, ...options } = served;
   const sessions = new Sessions(options);
   await sessions.resume();
   const handler = createMcpHandler(({ authInfo }) => serverFor(authInfo?.extra?.['session'] as Session), {
     maxRequestBodySize: maxBodyBytes,
   });
   const calls = new OpenCalls();
+  const run = async (request: Request, { text, body, session, grant }: ToolRequest): Promise<Response> => {
+    const signal = calls.signalOf(request, body, grant && session.owner);
+    const { url, method, headers } = request;
+    const whole = new Request(url, {
+      method,
+      headers,
+      signal: grant ? AbortSignal.any([signal, grant.signal]) : signal,
+      ...(text !== '' && { body: text }),
+    });
+    const authInfo = { token: '', clientId: session.agent, scopes: [], extra: { session } };
+    return named(await handler.fetch(whole, { authInfo, parsedBody: body }), body);
+  };
+  const granted = grants && {
+    sessions: new GrantedSessions(grants.connect, options.idleMs),
+    queue: grants.queue,
+    maxBodyBytes,
+    run,
+  };
   const answerTool = async (request: Request): Promise<Response> => {
     const { agent, root } = callerOf(request);
     if (agent === undefined) return nameless();
@@ -45,10 +70,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     const session = sessions.of(agent, callerIn(agent, body, sessions))?.session;
     if (session === undefined) return new Response('Too many sessions.', { status: 503 });
     if (root !== undefined) session.checkout ??= new Checkout(root);
-    const signal = calls.signalOf(request, body);
-    const whole = new Request(request, { signal, ...(text !== '' && { body: text }) });
-    const authInfo = { token: '', clientId: agent, scopes: [], extra: { session } };
-    return named(await handler.fetch(whole, { authInfo, parsedBody: body }), body);
+    return run(request, { text, body, session });
   };
   const answerToHook = async (request: Request): Promise<Response> => {
     const { agent, root, pid } = callerOf(request);
@@ -66,6 +88,13 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     maxBodyBytes,
     routes: {
       '/mcp/': route(answerTool),
+      ...(granted && {
+        '/mcp': {
+          guardsItself: true,
+          answer: (request) =>
+            hasToken(request.headers.get('authorization'), secret) ? nameless() : answerGranted(request, granted),
+        },
+      }),
       '/hook/': route(answerToHook),
       ...(control && { '/node': route(() => Response.json({ pid: process.pid, control: control.path })) }),
     },
@@ -78,6 +107,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     async stop() {
       await handler.close();
       await server.stop();
+      granted?.sessions.stop();
       sessions.stop();
     },
   };

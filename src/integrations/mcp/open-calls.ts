@@ -18,11 +18,11 @@ const maxCalls = 1_000;
 export class OpenCalls {
   readonly #latest = new Map<string, AbortController>();
 
-  /** Returns a signal that aborts when the request aborts, or when the client cancels the call. */
-  signalOf({ headers, signal }: Request, body: unknown): AbortSignal {
+  /** Returns a signal that aborts when the request aborts, or when a client of the same scope cancels the call. */
+  signalOf({ headers, signal }: Request, body: unknown, scope = ''): AbortSignal {
     const client = headers.get(nameHeader);
     if (client === null) return signal;
-    const keyOf = (call: string | number): string => JSON.stringify([client, call]);
+    const keyOf = (call: string | number): string => JSON.stringify([scope, client, call]);
     if (v.is(cancelled, body)) this.#latest.get(keyOf(body.params.requestId))?.abort();
     if (!v.is(begun, body)) return signal;
     const call = new AbortController();

@@ -36,7 +36,8 @@ export async function serveTools(port: number, asked: Asked, own?: Own): Promise
   const given = process.env[secretVariable];
   const secret = given ?? randomBytes(24).toString('base64url');
   const open = (agent: string, id?: string): Session => sessionOf(asked, agent, id);
-  const server = await serveHttp({ port, secret, idleMs, open, ...own });
+  const grants = { connect: async () => (await chooseNode(asked.node)).client, queue: asked.queue };
+  const server = await serveHttp({ port, secret, idleMs, open, grants, ...own });
   return {
     address: `http://127.0.0.1:${server.port}/mcp/<agent>`,
     header: `Authorization: Bearer ${given === undefined ? secret : `$${secretVariable}`}`,

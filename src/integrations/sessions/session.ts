@@ -139,6 +139,16 @@ export class Session {
     return this.#during(async () => (await this.#connected()).request(operation, input, signal));
   }
 
+  /** Asks for a list, which is empty if the session's grant does not show it. */
+  async list<Item>(operation: string, input: Input = {}, signal?: AbortSignal): Promise<readonly Item[]> {
+    try {
+      return (await this.ask(operation, input, signal)) as unknown as readonly Item[];
+    } catch (error) {
+      if (isQuorateError(error, 'NOT_PERMITTED') && error.data['reason'] === 'not-granted') return [];
+      throw error;
+    }
+  }
+
   /**
    * Claims the paths until they are released or the session ends. Rejects with `TIMED_OUT` if another owner holds them.
    * `signal` cancels the wait.

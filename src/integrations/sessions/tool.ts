@@ -28,8 +28,10 @@ export const waitSeconds = (meaning: string): z.ZodOptional<z.ZodInt> =>
 export function refusal(error: unknown): string {
   if (!isQuorateError(error)) throw error;
   const { code, data } = error;
-  if (code !== 'TIMED_OUT' || data['purpose'] === undefined) return error.message;
-  return `${claimed(data)}. Do something else first, or claim again with waitSeconds.`;
+  // A client with a grant learns only that there is a holder.
+  const isHidden = data['holder'] === true;
+  if (code !== 'TIMED_OUT' || (data['purpose'] === undefined && !isHidden)) return error.message;
+  return `${isHidden ? 'Another agent holds some of that' : claimed(data)}. Do something else first, or claim again with waitSeconds.`;
 }
 
 /** Describes the holder and purpose of a claim, or of a conflict error. A waiting claim has no token, or token 0. */

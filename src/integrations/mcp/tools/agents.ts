@@ -25,7 +25,7 @@ export const agents = {
     isReadOnly: true,
     async run(session, { capability }, signal) {
       const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
-        ((await session.ask('agents', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[]).filter(
+        (await session.list<AgentRecord>('agents', { criteria, limit: maxFound }, signal)).filter(
           ({ id }) => !isInternal(id),
         );
       const found = await find(capability === undefined ? {} : { capabilities: capability });

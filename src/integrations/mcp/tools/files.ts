@@ -40,10 +40,10 @@ export const files = {
 };
 
 export async function board(session: Session): Promise<string> {
-  const [all, tasks] = (await Promise.all([
-    session.ask('claims'),
-    session.ask('tasks list', { queue: session.queue, state: 'running' }),
-  ])) as unknown as [readonly ClaimStatus[], readonly TaskInfo[]];
+  const [all, tasks] = await Promise.all([
+    session.list<ClaimStatus>('claims'),
+    session.list<TaskInfo>('tasks list', { queue: session.queue, state: 'running' }),
+  ]);
   const claims = all
     .filter(({ paths: held }) => held.some((path) => session.checkout?.has(path) ?? true))
     .map((claim) => ({ ...claim, paths: session.shown(claim.paths) }));

@@ -69,7 +69,7 @@ function others({ tasks: all }: Session, key?: string): string {
 }
 
 async function isPaused(session: Session, signal: AbortSignal): Promise<boolean> {
-  const all = (await session.ask('tasks list', {}, signal)) as unknown as readonly TaskQueueStatus[];
+  const all = await session.list<TaskQueueStatus>('tasks list', {}, signal);
   return all.some(({ queue, paused }) => queue === session.queue && paused);
 }
 
@@ -87,7 +87,7 @@ async function ask(
     return `The answer: ${plainValue(answer)}`;
   } catch (error) {
     if (signal.aborted || !late.aborted || isQuorateError(error)) throw error;
-    const open = (await session.ask('tasks questions', {}, signal)) as unknown as readonly TaskQuestion[];
+    const open = await session.list<TaskQuestion>('tasks questions', {}, signal);
     const id = open.find(({ queue, key }) => queue === session.queue && key === task)?.id;
     const named = id === undefined ? '' : ` Humans see it as question ${id}.`;
     return `No human has answered yet. Do what does not depend on it, then ask the same again.${named}`;
