@@ -27,6 +27,7 @@ const name = fc.string({ minLength: 1, maxLength: 60 });
 const header = fc.record({
   method: fc.oneof(fc.constant(''), name),
   callerAgent: fc.option(name, { nil: undefined }),
+  subject: fc.option(name, { nil: undefined }),
   idempotencyKey: fc.option(name, { nil: undefined }),
   trace: fc.option(fc.record({ traceparent: name, tracestate: name }, { requiredKeys: ['traceparent'] }), {
     nil: undefined,
