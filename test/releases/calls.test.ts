@@ -88,3 +88,13 @@ each(
   },
   120_000,
 );
+
+it('sends the released node no message with a subject', async () => {
+  const { host, caller } = await mixed('released');
+  let calls = 0;
+  await host.registry.register('count', () => ++calls);
+  await pollUntil(() => caller.registry.count() === 1);
+  const refusal = { code: 'REJECTED', data: { reason: 'not-upgraded' } };
+  await expect(caller.call('count', null, { subject: 'ada' })).rejects.toMatchObject(refusal);
+  expect(await caller.call('count', null)).toBe(1);
+});
