@@ -151,15 +151,17 @@ it('gives each subject its own messages and contexts, and tells the agent who as
   expect(listed).toContain('ada in ~ada:shared');
 });
 
-it('keeps the names of tasks without a grant, and lets no grant of streams list those of subjects', async () => {
+it('keeps the names of tasks without a grant, and lets no grant of streams list any task', async () => {
   await using both = a2aHandler(mesh, { agents: ['desk'], token: 'secret' });
   const [shared, hers] = [await start('secret', sending(), both), await start(ada, sending(), both)];
   expect(await said(ada, 'desk', calls.getTask(shared), undefined, both)).toMatch(/^404/);
   expect(await said(ada, 'chat/ada', sending(), undefined, both)).toMatch(/^404/);
   const headers = { authorization: `Bearer ${await grant('bob', { streams: [{ prefix: '', can: ['manage'] }] })}` };
   const streams = await (await httpHandler(mesh)(new Request('http://localhost/v1/streams/list', { headers }))).text();
-  expect(streams).toContain(`"a2a/${digestOf('desk').slice(0, 24)}/${shared}"`);
-  expect(streams).not.toContain(hers);
+  expect(JSON.stringify(await Array.fromAsync(mesh.streams.list()))).toContain(
+    `"a2a/${digestOf('desk').slice(0, 24)}/${shared}"`,
+  );
+  expect(streams, hers).toBe('[]');
 });
 
 it('names no other agent when a task fails', async () => {

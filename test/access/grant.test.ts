@@ -33,7 +33,7 @@ const grant: AccessGrant = {
   subject: 'ada',
   agents: ['answers', { name: 'chat/ada', methods: ['ask'] }],
   maps: [{ prefix: 'news/', can: ['read'] }],
-  tasks: ['jobs'],
+  tasks: ['jobs', 'a2a'],
 };
 
 it.each([
@@ -47,6 +47,7 @@ it.each([
   [false, 'write', 'maps', 'news/today', ''],
   [false, 'read', 'maps', '', ''],
   [false, 'read', 'counters', 'news/today', ''],
+  [false, 'add', 'tasks', 'a2a', ''],
   [false, 'work', 'tasks', 'jobs', ''],
 ])('%s: %s on %s %s %s', (isAllowed, verb, resource, name, part) => {
   expect(allows(grant, { verb, resource, name, part } as Need)).toBe(isAllowed);

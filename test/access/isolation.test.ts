@@ -118,6 +118,14 @@ describe.each(Object.entries(transports))('over %s', async (_, transport) => {
     expect([await add('eve'), await add('bob'), await add('eve')]).toEqual([1, 8, 1]);
   });
 
+  it.each(['*', 'b?b', '.', 'bob/', './bob', 'ada/../bob'])(
+    'the user %s cannot claim the files of others',
+    async (user) => {
+      const ask = await full.as(user);
+      expect((await ask('claims/acquire', { paths: [`own/${user}`], purpose: 'p', wait: false })).status).toBe(403);
+    },
+  );
+
   it('no grant allows administration', async () => {
     const routes = servedRoutes(true).filter(([, { access }]) => access === 'administration');
     for (const [route] of routes) expect([route, (await full.ada(route, {})).status]).toEqual([route, 403]);

@@ -6,7 +6,11 @@ export async function meshOfUsers(): Promise<Mesh> {
   const mesh = await createMesh({ logLevel: 'silent' });
   const ask = async (flow: Flow, text: string) => (await flow.approve('go', text)).by;
   mesh.workflows.define('shared', ask);
-  mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), { idleMs: 600_000, initialState: {} });
+  mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), {
+    idleMs: 600_000,
+    initialState: {},
+    publish: (state) => state,
+  });
   return mesh;
 }
 
@@ -86,7 +90,7 @@ const unused = [
     'priority',
   ],
   ...['after', 'group', 'delayMs', 'attempts', 'backoffMs', 'replace', 'question', 'leaseMs', 'owner', 'retry', 'open'],
-  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again'],
+  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again', 'noMessage'],
 ];
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */

@@ -7,7 +7,7 @@ import { agentInIds, agentOfRun, prefixOfSubject, workflowOfRun } from './owned-
 const ofRuns = ['read', 'approve', 'signal', 'cancel', 'manage'] as const;
 const ofData = ['read', 'write', 'manage'] as const;
 
-export const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
+const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   agents: ['call', ...ofRuns],
   workflows: ['start', ...ofRuns],
   runs: ['start', ...ofRuns],
@@ -85,6 +85,8 @@ function rulesFor(
 }
 
 export function allows(grant: AccessGrant, { verb, resource, name: wanted, part = '' }: Need): boolean {
+  // A2A keeps the messages of all its clients there.
+  if (resource === 'tasks' ? wanted === 'a2a' : resource === 'streams' && wanted?.startsWith('a2a/')) return false;
   const rules = rulesFor(grant[resource], verb, wanted);
   if (verb === 'call') {
     const method = part.replace(/\.start$/, '');

@@ -67,8 +67,11 @@ const takenTask = replies.named(
 /** A request that is run again after its node died loses nothing: what that node held is freed. */
 const repeatable = <Given>(input: Given): Given => input;
 
-/** A claim is stored under its plain path, so one that leaves its folder could reach any other. */
-const withoutDetours = (path: string): string => (/(^|[/\\])\.\.([/\\]|$)|[{,]/.test(path) ? allNames : path);
+/** A pattern, or a path that is not plain, stands for other paths. So only a prefix of its plain part can grant it. */
+function nameOfPath(path: string): string {
+  if (/(^|[/\\])\.\.([/\\]|$)|[{,]/.test(path)) return allNames;
+  return path.replace(/([*?[\\]|(?<=^|\/)\.?(\/|$)).*/s, '\0');
+}
 
 const acquiring: readonly Operation[] = [
   operation({
@@ -109,7 +112,7 @@ const acquiring: readonly Operation[] = [
 const acquiringClaims = operation({
   name: 'claims acquire',
   access: {
-    needs: ({ paths }) => needs('hold', 'locks', 'paths').needs({ paths: paths.map(withoutDetours) }),
+    needs: ({ paths }) => needs('hold', 'locks', 'paths').needs({ paths: paths.map(nameOfPath) }),
     confine: ({ owner, ...input }, { subject }) => ({
       ...input,
       agent: subject,
