@@ -24,7 +24,7 @@ const top = `^src/${entry}`;
 const stack = [
   ['cli'],
   ['integrations'],
-  ['control', 'testing', 'conformance', 'deprecated', 'page'],
+  ['control', 'testing', 'conformance', 'deprecated', 'page', 'client'],
   ['node'],
   ['migrate'],
   ['agents'],
@@ -170,6 +170,12 @@ export default {
       'The dashboard gets all its data from operations.',
       { path: layers('page') },
       { path: '^src/', pathNot: [layers('page', 'control/overview', 'base')] },
+    ),
+    rule(
+      'client-stays-light',
+      'The client runs wherever there is a WebSocket. Of the mesh, it may import only types.',
+      { path: layers('client') },
+      { pathNot: layers('client', 'base'), dependencyTypesNot: ['type-only'] },
     ),
     rule(
       'sources-ship-alone',

@@ -152,12 +152,26 @@ export async function bundleApplication(entry: string, outdir: string): Promise<
   const library = mkdtempSync(join(tmpdir(), 'quorate-for-bundlers-'));
   try {
     await buildForBundlers(library);
-    const alias = { quorate: join(library, 'index.js') };
+    const alias = { quorate: join(library, 'index.js'), 'quorate/client': join(source, 'client.ts') };
     const nodePaths = [join(root, 'node_modules')];
     await build({ entryPoints: [entry], outdir, bundle: true, format: 'esm', alias, nodePaths, logLevel: 'warning' });
   } finally {
     rmSync(library, { recursive: true });
   }
+}
+
+/** Returns `quorate/client` as one ready-made file. Nothing stands in for Node.js, so an import of that fails. */
+export async function buildClient(): Promise<string> {
+  const entryPoints = [join(source, 'client.ts')];
+  const { outputFiles } = await build({
+    entryPoints,
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    target: 'es2024',
+    write: false,
+  });
+  return outputFiles.map(({ text }) => text).join('');
 }
 
 /** Writes the code for Node.js to `folder`. */
@@ -251,6 +265,7 @@ if (import.meta.main) {
   mkdirSync(dist);
   await buildPrograms(dist);
   await buildForBrowsers(join(dist, 'browser'));
+  writeFileSync(join(dist, 'browser/client.js'), await buildClient());
   await buildForBundlers(join(dist, 'for-bundlers'));
   mkdirSync(join(dist, 'page'));
   for (const [name, content] of Object.entries(await buildPage())) writeFileSync(join(dist, 'page', name), content);

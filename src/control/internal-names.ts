@@ -25,7 +25,8 @@ const freeTexts: ReadonlySet<string> = new Set([
 export function refuseInternal(input: Readonly<Record<string, unknown>>): void {
   for (const [field, given] of Object.entries(input)) {
     const isOfKeys = field === 'prefix' && 'map' in input;
-    const name = freeTexts.has(field) || isOfKeys ? undefined : [given].flat(2).find(isInternal);
+    const name =
+      freeTexts.has(field) || isOfKeys ? undefined : (Array.isArray(given) ? given.flat() : [given]).find(isInternal);
     if (name === undefined) continue;
     const why = "must not begin with 'quorate/' or name an outbox: those are the mesh's own";
     throw new QuorateError('INVALID_ARGUMENT', `${field} ${why}. Choose another name.`, { fields: { [field]: why } });

@@ -111,10 +111,19 @@ export function operation<Of extends Fields, Answer>(declared: Operation<Of, Ans
   return { isStreamed: isGenerator || declared.isEndless === true, ...declared };
 }
 
+const schemas = new WeakMap<Fields, v.GenericSchema<Input<Fields>>>();
+
+function schemaOf(fields: Fields): v.GenericSchema<Input<Fields>> {
+  const known = schemas.get(fields);
+  if (known !== undefined) return known;
+  const made = v.strictObject(Object.fromEntries(Object.entries(fields).map(([name, { schema }]) => [name, schema])));
+  schemas.set(fields, made);
+  return made;
+}
+
 /** Validates the input against the declared fields. Throws `INVALID_ARGUMENT` with a list of the invalid ones. */
 export function checkInput({ name, input: fields, check }: Signature, received: unknown): Input<Fields> {
-  const schemas = Object.entries(fields).map(([field, { schema }]) => [field, schema] as const);
-  const parsed = v.safeParse(v.strictObject(Object.fromEntries(schemas)), received);
+  const parsed = v.safeParse(schemaOf(fields), received);
   if (!parsed.success) {
     const problems = parsed.issues.map((issue) => [v.getDotPath(issue) ?? 'input', issue.message] as const);
     const list = problems.map(([field, problem]) => `  ${field}: ${problem}`).join('\n');

@@ -98,6 +98,7 @@ describe('import rules', () => {
     ['examples-use-the-package', 'examples/a.ts', '../src/node/mesh.ts', 'src/node/mesh.ts'],
     ['browser-takes-places', 'src/crdt/a.ts', '../browser/a.ts', 'src/browser/a.ts'],
     ['page-shows-the-overview', 'src/page/a.ts', '../control/a.ts', 'src/control/a.ts'],
+    ['client-stays-light', 'src/client/a.ts', '../control/a.ts', 'src/control/a.ts'],
     ['sources-ship-alone', 'src/a.ts', '../bench/a.ts', 'bench/a.ts'],
   ])('%s: %s may not import %s', async (name, from, to, target) => {
     expect(await brokenRules({ [from]: [to], [target]: [] })).toEqual([name]);

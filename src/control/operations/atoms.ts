@@ -1,9 +1,11 @@
 /** Operations on shared counters and maps. */
 
+import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import { needs } from '../access-rule.ts';
-import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
+import { argument, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
+import { isFields } from '../json-form.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, table } from '../text.ts';
@@ -17,6 +19,18 @@ const ifVersion = option(
   'only if the entry has this version (0: only if it does not exist)',
   wholeFrom(0),
 );
+
+const versions: Kind<Readonly<Record<string, number>>> = {
+  schema: v.pipe(
+    v.any(),
+    v.check(
+      (given) => isFields(given) && Object.values(given).every(Number.isInteger),
+      'must have a version for each key',
+    ),
+  ),
+  jsonSchema: { type: 'object', additionalProperties: { type: 'integer' } },
+  parse: json.parse,
+};
 
 function missing(name: string, wanted: string): never {
   throw new QuorateError('NOT_FOUND', `Map '${name}' has no entry '${wanted}'.`, { name, key: wanted });
@@ -100,10 +114,14 @@ export const atoms: readonly Operation[] = [
     reply: replies.mapChange,
     isReading: true,
     summary: 'print the entries of a map, and then each change, until Ctrl-C',
-    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text) },
+    input: {
+      map,
+      prefix: option('--prefix <text>', 'only keys with this prefix', text),
+      seen: option('--seen <json>', 'begin with what differs from these versions: {"key": 7}', versions),
+    },
     isEndless: true,
-    async *run(mesh, { map: name, prefix }, { signal }) {
-      yield* mesh.coordination.map(name).watch({ prefix, signal });
+    async *run(mesh, { map: name, prefix, seen }, { signal }) {
+      yield* mesh.coordination.map(name).watch({ prefix, seen: seen && new Map(Object.entries(seen)), signal });
     },
     text: (change) => (change.deleted ? `${change.key} deleted\n` : `${change.key} ${plainValue(change.value)}\n`),
   }),

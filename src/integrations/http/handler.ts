@@ -1,22 +1,20 @@
 /** The HTTP API: checks a request, and runs its operation. */
 
-import { QuorateError, stopped } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { fairnessOf } from '../../control/access/fairness.ts';
 import { admit } from '../../control/access/guard.ts';
-import { type Facts, gatherFacts } from '../../control/facts.ts';
-import { writeValue } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
 import type { Mesh, Principal } from '../../index.ts';
 import { authenticate, readText } from '../web/requests.ts';
-import { IdempotencyKeys } from './idempotency.ts';
 import { Limits, type Permit } from './limits.ts';
 import { type HttpOptions, type Settings, settingsOf } from './options.ts';
-import { type Problem, problemForClients, problemOf, problemResponse, refusal } from './problems.ts';
-import { type Replies, singleResponse, streamedResponse } from './replies.ts';
-import { checkMethod, inputOfBody, inputOfQuery, operationAt, splitPath, withFields } from './routes.ts';
+import { type Problem, problemForClients, problemResponse, refusal } from './problems.ts';
+import { singleResponse, streamedResponse } from './replies.ts';
+import { checkMethod, inputOfBody, inputOfQuery, operationAt, splitPath } from './routes.ts';
+import { problemFor, Runner } from './runner.ts';
 
 /**
  * Returns a `fetch` handler that serves the mesh below `/v1/`, after `prefix`. `GET /v1/openapi.json` describes all
@@ -62,14 +60,13 @@ class Api {
   readonly #mesh: Mesh;
   readonly #settings: Settings;
   readonly #limits: Limits;
-  /** By whether they are kept in the zone, where a hybrid node has them without its link. */
-  readonly #keys = new Map<boolean, IdempotencyKeys>();
-  #facts: Facts | undefined;
+  readonly #runner: Runner;
 
   constructor(mesh: Mesh, settings: Settings) {
     this.#mesh = mesh;
     this.#settings = settings;
     this.#limits = new Limits(settings);
+    this.#runner = new Runner(mesh, settings);
   }
 
   async answer(request: Request): Promise<Response> {
@@ -80,8 +77,7 @@ class Api {
     if (/[^/]\/$/.test(path)) return withoutSlash(url);
     const permit = this.#limits.enter(client && fairnessOf(this.#mesh).enter(client, 'openRequests'));
     let operation: Operation | undefined;
-    const describe = (error: unknown): Problem =>
-      (client ? problemForClients : problemOf)(error, (text) => withFields(text, operation ?? { input: {} }));
+    const describe = (error: unknown): Problem => problemFor(client, operation, error);
     const over = new AbortController();
     const unsubscribe = client?.onEnd((error) => over.abort(error));
     const leave = (): void => {
@@ -129,15 +125,11 @@ class Api {
   async #respond(request: Request, { operation, input, client, over, leave, describe }: Asked): Promise<Response> {
     const { maxWaitMs, heartbeatMs } = this.#settings;
     const key = operation.isReading ? undefined : keyOf(request);
-    const run = (given: Input<Fields>): Replies => this.#run(operation, given, over.signal, client);
     let isReplay = false;
     const onReplay = (): void => {
       isReplay = true;
     };
-    const replies =
-      key === undefined
-        ? run(input)
-        : this.#keysFor(input).once({ key, subject: client?.subject, operation, input, run, describe, onReplay });
+    const replies = this.#runner.replies({ operation, input, client, key, signal: over.signal, onReplay });
     const end = (): void => {
       request.signal.removeEventListener('abort', end);
       over.abort(new QuorateError('UNKNOWN_OUTCOME', 'The client has left.', { reason: 'cancelled' }));
@@ -165,47 +157,6 @@ class Api {
     }
     if (isReplay) response.headers.set('idempotency-replayed', 'true');
     return response;
-  }
-
-  async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal, client: Principal | undefined): Replies {
-    signal.throwIfAborted();
-    const facts = (): Facts => {
-      this.#facts ??= gatherFacts(this.#mesh, {});
-      return this.#facts;
-    };
-    // Gathering begins with the first operation that asks, as most handlers never need it.
-    const answers = operation.run(this.#mesh, input, {
-      signal,
-      client,
-      get facts() {
-        return facts();
-      },
-    });
-    // An operation that ignores its signal must not keep the request open.
-    if (answers instanceof Promise) {
-      const answer = await untilAborted(answers, signal);
-      yield answer === undefined ? {} : { json: writeValue(answer) };
-      return;
-    }
-    try {
-      for (;;) {
-        const { done, value } = await untilAborted(answers.next(), signal);
-        if (done) break;
-        yield { json: writeValue(value), offset: operation.resume?.offsetOf(value) };
-      }
-    } finally {
-      ignorePromise(answers.return());
-    }
-    // Loops end quietly when they are aborted or the mesh stops. A client must not take that for their end.
-    signal.throwIfAborted();
-    if (operation.isReading && this.#mesh.status().state !== 'running') throw stopped();
-  }
-
-  #keysFor({ scope }: Input<Fields>): IdempotencyKeys {
-    const isOfZone = scope === 'zone';
-    const keys = this.#keys.get(isOfZone) ?? new IdempotencyKeys(this.#mesh, isOfZone, this.#settings);
-    this.#keys.set(isOfZone, keys);
-    return keys;
   }
 }
 

@@ -14,6 +14,8 @@ import type { Settings } from './options.ts';
 import { type Problem, Refusal, refusal } from './problems.ts';
 import type { Replies, Reply } from './replies.ts';
 
+export type KeySettings = Pick<Settings, 'keepKeysMs' | 'onError'>;
+
 interface KeyRecord {
   /** The hash of the operation and its input. */
   readonly request: string;
@@ -33,7 +35,7 @@ export interface KeyedRequest {
   readonly input: Input<Fields>;
   run(input: Input<Fields>): Replies;
   describe(error: unknown): Problem;
-  onReplay(): void;
+  readonly onReplay: (() => void) | undefined;
 }
 
 const recordsName = 'quorate/http/keys';
@@ -64,12 +66,12 @@ function stateAfter({ code, status }: Problem): KeyRecord['state'] {
 export class IdempotencyKeys {
   readonly #mesh: Mesh;
   readonly #scope: { readonly scope?: 'zone' };
-  readonly #settings: Settings;
+  readonly #settings: KeySettings;
   readonly #records: StrongMap<KeyRecord>;
   readonly #expiries: StrongMap<null>;
   #sweeper: NodeJS.Timeout | undefined;
 
-  constructor(mesh: Mesh, isOfZone: boolean, settings: Settings) {
+  constructor(mesh: Mesh, isOfZone: boolean, settings: KeySettings) {
     this.#mesh = mesh;
     this.#scope = isOfZone ? { scope: 'zone' } : {};
     this.#settings = settings;
@@ -90,7 +92,7 @@ export class IdempotencyKeys {
       throw refusal(422, 'ALREADY_EXISTS', detail, { reason: 'key-reused' });
     }
     if (seen?.value.state === 'answered') {
-      asked.onReplay();
+      asked.onReplay?.();
       yield* seen.value.replies ?? [];
       if (seen.value.problem !== undefined) throw new Refusal(seen.value.problem);
       return;

@@ -15,6 +15,9 @@ const about = `Agents, tasks, locks, workflows and shared data of a Quorate mesh
 
 Values that JSON lacks are objects with one field: {"$bytes": base64}, {"$date": ISO 8601}, {"$bigint": digits}, {"$number": "NaN"}, {"$map": pairs} and {"$error": {name, message}}. {"$object": {…}} wraps an object that would look like one of these.`;
 
+const aboutTokens =
+  "The API's own token, or a JWT with a grant. A grant allows only some verbs on some names: other requests get 403, and those beyond its limits get 413 or 429. An expired or revoked token gets 401.";
+
 const problem = named(
   'Problem',
   v.object({
@@ -59,7 +62,7 @@ export function openApiDocument(prefix: string, admin: boolean): Json {
     security: [{ token: [] }],
     paths: Object.fromEntries(paths),
     components: {
-      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+      securitySchemes: { token: { type: 'http', scheme: 'bearer', description: aboutTokens } },
       parameters,
       responses: { Problem: failure },
       schemas: schemas.named,

@@ -1,6 +1,6 @@
 /** The options of `httpHandler`, and their defaults. */
 import * as v from 'valibot';
-import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { milliseconds, wholeFrom } from '../../control/field.ts';
 
@@ -41,10 +41,10 @@ export type Settings = Omit<Filled, 'prefix' | 'token'> & Pick<HttpOptions, 'pre
 const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
 const aPrefix = "must be a path such as /mesh, without a slash at its end, or ''";
 const anOrigin = 'must be origins such as https://app.example, without a path';
-const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional(wholeFrom(1).schema, fallback);
+export const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional(wholeFrom(1).schema, fallback);
 const warn: Settings['onError'] = (error) => process.emitWarning(error);
 
-const entries = {
+export const entries = {
   // A variable that is not set is a mistake.
   token: v.exactOptional(v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret))),
   prefix: v.optional(v.pipe(v.string(aPrefix), v.regex(/^(\/[^/?#\s]+)*$/, aPrefix))),
@@ -67,12 +67,17 @@ const entries = {
   keepKeysMs: count(24 * 3_600_000),
   onError: v.optional(v.function('must be a function'), () => warn as () => void),
 } satisfies Record<keyof HttpOptions, unknown>;
-const names = Object.fromEntries(Object.keys(entries).map((name) => [name, true])) as OptionNames<HttpOptions>;
+
+export const settingsOf = (options: HttpOptions): Settings => checkOptions('httpHandler', entries, options);
 
 /** Throws `INVALID_ARGUMENT`. The message never contains the token. */
-export function settingsOf(options: HttpOptions): Settings {
-  refuseUnknown('httpHandler', options, names);
-  const parsed = v.safeParse(v.object(entries), { ...options });
+export function checkOptions<Entries extends v.ObjectEntries>(
+  of: string,
+  known: Entries,
+  options: object,
+): v.InferOutput<v.ObjectSchema<Entries, undefined>> {
+  refuseUnknown(of, options, Object.fromEntries(Object.keys(known).map((name) => [name, true])));
+  const parsed = v.safeParse(v.object(known), { ...options });
   if (parsed.success) return parsed.output;
   const problems = parsed.issues.map((issue) => [v.getDotPath(issue), issue.message]);
   const list = problems.map((problem) => problem.join(' ')).join('; ');

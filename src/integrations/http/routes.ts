@@ -73,7 +73,7 @@ export function checkMethod(method: string, allowed: readonly string[]): void {
 const fieldOf = ({ input }: Operation, name: string): Field | undefined =>
   Object.hasOwn(input, name) ? input[name] : undefined;
 
-function parsed(text: string, share: HeapShare): unknown {
+export function parsed(text: string, share: HeapShare): unknown {
   try {
     return readValue(text, (bytes) => share.take(bytes));
   } catch (error) {
@@ -100,7 +100,10 @@ const itemsIn = (part: unknown): number =>
 
 /** Reads a JSON body. Throws `INVALID_ARGUMENT`, and if it is too large as `readValue` and `share` do. */
 export function inputOfBody(operation: Operation, text: string, share: HeapShare): Input<Fields> {
-  const body = text.trim() === '' ? {} : parsed(text, share);
+  return inputOfFields(operation, text.trim() === '' ? {} : parsed(text, share), share);
+}
+
+export function inputOfFields(operation: Operation, body: unknown, share: HeapShare): Input<Fields> {
   if (!isFields(body)) throw refusal(400, 'INVALID_ARGUMENT', 'The body must be a JSON object with the fields.');
   for (const [name, value] of Object.entries(body)) {
     if (!isValue(fieldOf(operation, name))) share.take(itemBytes * itemsIn(value));

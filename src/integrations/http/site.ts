@@ -1,10 +1,12 @@
 /** The HTTP API of `quorate up --http`, and its token. The token is never an argument, and never printed. */
+
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
+import { serveClients } from '../clients/gateway.ts';
 import type { ListenAddress, Site } from '../web/sites.ts';
 import { httpHandler } from './handler.ts';
 import type { HttpOptions } from './options.ts';
@@ -25,7 +27,8 @@ export function apiSite(at: ListenAddress, mesh: Mesh, { tokenFile: given, piped
   const token = piped?.trim() ?? (tokenFile === undefined ? fromEnvironment : readToken(tokenFile));
   const answer = httpHandler(mesh, { ...options, token, prefix: '' });
   const api = { path: '/v1', tokenIn: piped === undefined ? (tokenFile ?? `$${variable}`) : 'standard input' };
-  return { at, api, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };
+  const sockets = serveClients(mesh, { token, admin: options.admin, onError: options.onError });
+  return { at, api, sockets, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };
 }
 
 /** Returns the file with the node's own token, and creates it at the first start. */

@@ -69,6 +69,12 @@ class LimitedServer extends Server {
       client.destroy();
       return true;
     }
+    if (event === 'upgrade') {
+      const [request, , head] = args as [IncomingMessage, unknown, Buffer];
+      const plain = (request.socket as unknown as SlicedSocket).detach();
+      this.slots.free(plain);
+      return super.emit(event, request, plain, head);
+    }
     if (event !== 'connection') return super.emit(event, ...args);
     const socket = args[0] as Socket;
     this.slots.take(socket);
@@ -79,6 +85,16 @@ class LimitedServer extends Server {
 /** Closes the connection if a body arrives as a flood of tiny chunks. */
 class LimitedRequest extends IncomingMessage {
   #piecesLeft = freePieces;
+  declare private asksUpgrade: boolean;
+
+  /** Other upgrades stay ordinary requests: Java offers h2c with each. Node.js 22.13 has no `shouldUpgradeCallback`. */
+  get upgrade(): boolean {
+    return this.asksUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
+  }
+
+  set upgrade(asks: boolean) {
+    this.asksUpgrade = asks;
+  }
 
   override push(piece: Buffer | null): boolean {
     this.#piecesLeft += (piece?.length ?? 0) / pieceBytes - 1;
@@ -99,6 +115,10 @@ class ConnectionSlots {
     this.#taken += 1;
     socket.once('close', () => this.#leave(address, socket));
     if (this.#taken > this.most) this.#makeRoom();
+  }
+
+  free(socket: Socket): void {
+    this.#leave(subnetOf(socket.remoteAddress ?? ''), socket);
   }
 
   #makeRoom(): void {

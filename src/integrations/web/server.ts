@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type AddressInfo, isIP } from 'node:net';
 import { hostname } from 'node:os';
-import { Readable } from 'node:stream';
+import { type Duplex, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { HeapShare } from './heap-share.ts';
@@ -42,6 +42,10 @@ export interface WebOptions {
   readonly maxBodyBytes?: number;
   /** Default 256. */
   readonly maxConnections?: number | undefined;
+  /** Takes over the connections that ask for a WebSocket, and bounds them itself. */
+  readonly sockets?:
+    | { upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void; close(): Promise<void> }
+    | undefined;
   /** How long a client may take to send a request, or to read a response. Default: 30 s. */
   readonly clientTimeoutMs?: number;
 }
@@ -68,6 +72,7 @@ export async function serveWeb(options: WebOptions): Promise<WebServer> {
       else outgoing.writeHead(500).end(`This could not be answered: ${messageOf(error)}\n`);
     });
   });
+  if (options.sockets !== undefined) server.on('upgrade', options.sockets.upgrade);
   server.listen(port, host);
   await once(server, 'listening').catch((cause: NodeJS.ErrnoException) => {
     throw cannotListen(cause, host, port);
@@ -79,6 +84,7 @@ export async function serveWeb(options: WebOptions): Promise<WebServer> {
     async stop() {
       server.close();
       server.closeAllConnections();
+      await options.sockets?.close();
     },
   };
 }

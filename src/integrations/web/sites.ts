@@ -41,7 +41,7 @@ export const anyListenAddress: Kind<ListenAddress> = {
 };
 
 /** The routes that one flag enables. Without a token, they are all public. */
-export interface Site extends Pick<WebOptions, 'routes' | 'token' | 'maxConnections'> {
+export interface Site extends Pick<WebOptions, 'routes' | 'token' | 'maxConnections' | 'sockets'> {
   readonly at: ListenAddress;
   /** The path of the page to open in a browser. */
   readonly page?: string;
@@ -67,8 +67,8 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
       const token = together.find((site) => site.token !== undefined)?.token;
       const [{ at }] = together as [Site];
       const page = together.find((site) => site.page !== undefined)?.page;
-      const { api, maxConnections } = together.find((site) => site.api !== undefined) ?? {};
-      const server = await serveWeb({ ...at, routes, token, maxConnections });
+      const { api, maxConnections, sockets } = together.find((site) => site.api !== undefined) ?? {};
+      const server = await serveWeb({ ...at, routes, token, maxConnections, sockets });
       const path = '/metrics' in routes ? '/metrics' : '/readyz';
       servers.push({ ...server, api, path, page: page && `${server.address}${page}` });
     }

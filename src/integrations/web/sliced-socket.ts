@@ -16,15 +16,24 @@ export class SlicedSocket extends Duplex {
   readonly #socket: Socket;
   /** The number of slices taken from the current read, which backpressure may interrupt. */
   #slices = 0;
+  readonly #listeners = {
+    data: (data: Buffer) => this.#slice(data),
+    end: () => this.push(null),
+    timeout: () => this.emit('timeout'),
+    error: () => this.destroy(),
+    close: () => this.destroy(),
+  };
 
   constructor(socket: Socket) {
     super({ readableHighWaterMark: maxSliceBytes });
     this.#socket = socket;
-    socket.on('data', (data: Buffer) => this.#slice(data));
-    socket.on('end', () => this.push(null));
-    socket.on('timeout', () => this.emit('timeout'));
-    socket.on('error', () => this.destroy());
-    socket.on('close', () => this.destroy());
+    for (const [event, listener] of Object.entries(this.#listeners)) socket.on(event, listener);
+  }
+
+  /** Returns the socket for another protocol. What its client has sent too early is dropped. */
+  detach(): Socket {
+    for (const [event, listener] of Object.entries(this.#listeners)) this.#socket.off(event, listener);
+    return this.#socket.resume();
   }
 
   /** The HTTP server calls this for the timeouts of responses and of idle connections. */

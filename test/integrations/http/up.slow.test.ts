@@ -1,10 +1,12 @@
 /** `quorate up --http` as a process, with a client that is generated from its OpenAPI document. */
+
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../src/client.ts';
 import { QuorateProcess } from '../../process/quorate-process.ts';
 import { type Json, token } from './api.ts';
 
@@ -90,4 +92,13 @@ it('serves a generated client, and values of megabytes', async () => {
   expect((await send('map/set', { ...entry, value })).status).toBe(200);
   expect(((await (await send('map/get', entry)).json()) as Json).value.$bytes === value.$bytes).toBe(true);
   expect((await send('map/put', { ...entry, value })).status).toBe(404);
+});
+
+it('serves clients at the address that it prints, and stops while they are connected', async () => {
+  const { node, ready, secret } = await up([], { QUORATE_HTTP_TOKEN: token });
+  using client = connect(ready.http, { token: secret });
+  expect(JSON.stringify(await client.call('echo', 'hi there'))).toContain('hi there');
+  node.child.kill('SIGTERM');
+  expect(await new Promise((resolve) => client.onStatus((_, error) => resolve(error?.code)))).toBe('STOPPED');
+  await node.ended;
 });

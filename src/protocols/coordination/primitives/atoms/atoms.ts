@@ -84,6 +84,8 @@ export interface WatchOptions {
   readonly key?: string | undefined;
   /** Watches only entries whose key starts with this prefix. */
   readonly prefix?: string | undefined;
+  /** Continues an earlier watch: the version of each entry that it has left. Only what differs is yielded first. */
+  readonly seen?: ReadonlyMap<string, number> | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

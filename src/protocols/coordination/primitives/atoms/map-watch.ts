@@ -28,18 +28,23 @@ export interface WatchTarget {
   readonly prefix: string;
   /** True to watch only the key that equals `prefix`. */
   readonly exact: boolean;
+  readonly seen?: ReadonlyMap<string, number> | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
 export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
   target.client.assertRunning();
-  return closable(target.signal, (signal) => changesFrom<V>(new MapSource({ ...target, signal }), signal));
+  return closable(target.signal, (signal) => changesFrom<V>(new MapSource({ ...target, signal }), signal, target.seen));
 }
 
-async function* changesFrom<V>(source: MapSource, signal: AbortSignal): AsyncGenerator<MapChange<V>, void> {
+async function* changesFrom<V>(
+  source: MapSource,
+  signal: AbortSignal,
+  seen: WatchTarget['seen'],
+): AsyncGenerator<MapChange<V>, void> {
   /** The version of each key that the reader has seen. */
-  const yielded = new Map<string, number>();
-  let skipped = false;
+  const yielded = new Map(seen);
+  let skipped = seen !== undefined;
   /** The keys of which a change was left out, because its large value was already replaced. A later change follows. */
   const leftOut = new Set<string>();
   async function* written(key: string, version: number, stored: Uint8Array, isSkipping: boolean) {

@@ -46,7 +46,12 @@ const entriesArguments = v.object({
   largeValues: v.optional(v.boolean('must be true or false')),
   ...readOptions,
 });
-const watchArguments = v.object({ key: v.optional(key), prefix, ...signalArguments.entries });
+const watchArguments = v.object({
+  key: v.optional(key),
+  prefix,
+  seen: v.optional(v.map(key, version)),
+  ...signalArguments.entries,
+});
 
 export function atomsOver({ client }: CoordinationTools): Atoms {
   return {
@@ -158,8 +163,8 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
       ),
     watch(what?: WatchOptions | string, more?: object) {
       const options = watchOptions(what, more);
-      const { key: of, prefix: from, signal } = checkCall('map.watch', watchArguments, options);
-      return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, signal });
+      const { key: of, prefix: from, seen, signal } = checkCall('map.watch', watchArguments, options);
+      return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, seen, signal });
     },
   };
 }

@@ -1,0 +1,66 @@
+/** Clients over WebSocket: how many a node holds, and what a call and a revocation take. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { gzipSync } from 'node:zlib';
+import { buildClient } from '../scripts/build.ts';
+import { type Client, connect } from '../src/client.ts';
+import type { Control } from './clients/server.ts';
+import { benchArguments, quantile, report } from './harness.ts';
+
+const { json, clients, calls } = benchArguments({ clients: 10_000, calls: 10_000 });
+const child = fork(new URL('clients/server.ts', import.meta.url));
+const [{ url, echoUrl, token }] = await once(child, 'message');
+const caller = connect(url, { token });
+const control = caller.ref<Control>('control');
+const socket = new WebSocket(echoUrl);
+await once(socket, 'open');
+
+async function timeOf(run: () => Promise<unknown>): Promise<number> {
+  const start = performance.now();
+  await run();
+  return performance.now() - start;
+}
+
+const before = await control.measure();
+const crowd: Client[] = [];
+while (crowd.length < clients) {
+  const subjects = Array.from(
+    { length: Math.min(200, clients - crowd.length) },
+    (_, at) => `user-${crowd.length + at}`,
+  );
+  const some = (await control.grant(subjects)).map((own) => connect(url, { token: own }));
+  await Promise.all(some.map((client) => client.call('echo', 1)));
+  crowd.push(...some);
+}
+const after = await control.measure();
+
+const message = { text: 'x'.repeat(100) };
+let onEcho: (reply: unknown) => void;
+socket.addEventListener('message', ({ data }) => onEcho(JSON.parse(data)));
+const echo = (): Promise<unknown> =>
+  new Promise((resolve) => {
+    onEcho = resolve;
+    socket.send(JSON.stringify(message));
+  });
+const [ours, plain]: [number[], number[]] = [[], []];
+// They take turns in blocks, and the first half warms up.
+while (ours.length < 2 * calls) {
+  for (let at = 0; at < 500; at++) ours.push(await timeOf(() => caller.call('echo', message)));
+  for (let at = 0; at < 500; at++) plain.push(await timeOf(echo));
+}
+
+const revoked = await Array.fromAsync(crowd.slice(0, 10), (client, at) =>
+  timeOf(() => Promise.all([new Promise(client.onStatus), control.revoke(`user-${at}`)])),
+);
+
+const figures = {
+  connected: after.connections - before.connections,
+  rssKBPerClient: (after.rss - before.rss) / 1_024 / clients,
+  callP50Ms: quantile(ours.slice(calls), 0.5),
+  wsEchoP50Ms: quantile(plain.slice(calls), 0.5),
+  revokedMs: quantile(revoked, 1),
+  clientGzipKB: gzipSync(await buildClient()).length / 1_024,
+};
+report('clients: one node, over WebSocket', figures, json);
+for (const client of [caller, socket, ...crowd]) client.close();
+child.disconnect();

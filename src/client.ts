@@ -1,0 +1,20 @@
+/** `quorate/client`: uses a mesh over one WebSocket, within a grant. It runs wherever there is a standard `WebSocket`. */
+
+export type { ErrorCode } from './base/errors.ts';
+export { isQuorateError, QuorateError } from './base/errors.ts';
+export type {
+  Client,
+  ClientAgent,
+  ClientCallOptions,
+  ClientMap,
+  ClientOptions,
+  ClientQueue,
+  ClientRun,
+  ClientStatus,
+  ClientStream,
+  ClientVariable,
+  LoopOptions,
+  Published,
+  RequestOptions,
+} from './client/client.ts';
+export { connect } from './client/connect.ts';

@@ -1,0 +1,186 @@
+/** The interface of `quorate/client`. It has the names of `Mesh`, wherever that has the thing. */
+import type { AgentKind, AnyApi } from '../agents/agents.ts';
+import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../agents/streams/streams.ts';
+import type { WorkflowStatus } from '../agents/workflows/workflows.ts';
+import type { Arrived } from '../base/arrived.ts';
+import type { QuorateError } from '../base/errors.ts';
+import type { Value } from '../base/value.ts';
+import type { MapChange, MapEntry, Versioned } from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
+
+export interface ClientOptions {
+  /** A token of `mesh.access.grant`. A function is asked again before the token expires, and when it is refused. */
+  readonly token: string | (() => string | Promise<string>);
+  /** How long a request waits for a connection. Loops and `result` outlast any outage. Default 30,000. */
+  readonly offlineMs?: number | undefined;
+}
+
+export type ClientStatus = 'connecting' | 'connected' | 'closed';
+
+export interface RequestOptions {
+  /** Cancels the request, which rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** The longest wait, with any reconnects. Default: that of the operation on the node. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface ClientCallOptions extends RequestOptions {
+  /** A repeat with the same key has no further effect. Of calls, only durable ones heed it. Default: a new key. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+export interface LoopOptions {
+  /** Ends the loop, without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+type Some<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | undefined };
+type Sent<Message, Options> = undefined extends Message
+  ? [message?: Message, options?: Options]
+  : [message: Message, options?: Options];
+type Call<Message, Result> = (...sent: Sent<Message, ClientCallOptions>) => Promise<Result>;
+
+interface Durable<Message, Result> extends Call<Message, Result> {
+  /** Resolves as soon as the call is stored. */
+  readonly start: Call<Message, ClientRun<Result>>;
+  /** Returns the run of this subject's call with that key. Its `status()` has the id. */
+  attach(idempotencyKey: string): Omit<ClientRun<Result>, 'id'>;
+}
+
+type Method<Of> = Of extends (message: infer Message, context: never) => infer Result
+  ? Of extends { readonly isDurable: true }
+    ? Durable<Message, Arrived<Awaited<Result>>>
+    : [Awaited<Result>] extends [never]
+      ? Call<Message, never>
+      : [Awaited<Result>] extends [AsyncIterable<infer Item>]
+        ? { stream(...sent: Sent<Message, RequestOptions>): AsyncIterable<Arrived<Item>> }
+        : Call<Message, Arrived<Awaited<Result>>>
+  : never;
+
+type Methods<Api> = {
+  readonly [Name in keyof Api as Name extends `_${string}` | symbol
+    ? never
+    : Api[Name] extends (...given: never) => unknown
+      ? Name
+      : never]: Method<Api[Name]>;
+};
+
+/** The methods of an agent. `Of` is the type of what `mesh.agents.define` returns, or an interface of methods. */
+export type ClientAgent<Of = AnyApi> = Methods<Of extends AgentKind<infer Api> ? Api : Of>;
+
+/** What a kind publishes, if `Of` is the type of one. Otherwise `Of` itself. */
+export type Published<Of> = Of extends AgentKind<infer _, infer View> ? View : Of;
+
+export interface ClientRun<Result = Value> {
+  readonly id: string;
+  result(options?: RequestOptions): Promise<Result>;
+  status(options?: RequestOptions): Promise<WorkflowStatus>;
+  /** Yields the status, and each change until the run ends. */
+  watch(options?: LoopOptions): AsyncIterable<WorkflowStatus>;
+  /** Answers a wait of `status().waitsFor`. The run records the subject as `by`. */
+  approve(
+    question: string | { readonly id: string },
+    decision: boolean | { readonly approved: boolean; readonly note?: string | undefined },
+    options?: RequestOptions,
+  ): Promise<void>;
+  signal(event: string, value?: unknown, options?: RequestOptions): Promise<void>;
+  cancel(options?: RequestOptions): Promise<void>;
+}
+
+type ReadOptions = Pick<ReadStreamOptions, 'after' | 'from' | 'live' | 'signal'>;
+
+export interface ClientStream<T = unknown> {
+  readonly name: string;
+  /** Yields what is stored, and then what is written, until the stream ends. */
+  read(options?: ReadOptions): AsyncIterable<StreamEntry<T>>;
+  /** Like `read`, without the notices. Throws `CONFLICT` if a writer begins again after items were read. */
+  items(options?: ReadOptions): AsyncIterable<StreamItem<T>>;
+  /** Adds an item to a topic, and resolves with its offset. Items keep their order without being awaited. */
+  append(value: T, options?: ClientCallOptions): Promise<string>;
+  info(options?: RequestOptions): Promise<StreamStatus | undefined>;
+}
+
+export interface ClientQueue<Input = Value, Result = Value> {
+  readonly name: string;
+  /** Resolves with the key of the task. */
+  add(
+    task: Pick<NewTask<Input>, 'input' | 'key' | 'replace' | 'after' | 'delayMs' | 'priority' | 'group' | 'attempts'>,
+    options?: RequestOptions,
+  ): Promise<string>;
+  get(key: string, options?: RequestOptions): Promise<TaskInfo<Input, Result> | undefined>;
+  result(key: string, options?: RequestOptions): Promise<Result>;
+  answer(key: string, answer: unknown, options?: RequestOptions & Some<{ question: string }>): Promise<void>;
+  /** Resolves with whether the task was open. */
+  cancel(key: string, options?: RequestOptions): Promise<boolean>;
+}
+
+type WriteOptions = RequestOptions & Some<{ ifVersion: number }>;
+
+export interface ClientMap<V = Value> {
+  readonly name: string;
+  get(key: string, options?: RequestOptions): Promise<Versioned<V> | undefined>;
+  /** Writes of one key keep their order without being awaited. */
+  set(key: string, value: V, options?: WriteOptions): Promise<{ readonly version: number }>;
+  delete(key: string, options?: WriteOptions): Promise<boolean>;
+  entries(options?: RequestOptions & Some<{ prefix: string; limit: number }>): AsyncIterable<MapEntry<V>>;
+  /** Yields the entries, and then each change. After a reconnect it yields what differs, marked `skipped`. */
+  watch(options?: LoopOptions & Some<{ key: string; prefix: string }>): AsyncIterable<MapChange<V>>;
+}
+
+export interface ClientVariable<T = Value> {
+  readonly name: string;
+  get(options?: RequestOptions): Promise<T>;
+  /** Unless the variable is strong, this is the contribution of the node that serves the client. */
+  set(value: T, options?: WriteOptions): Promise<Versioned<T>>;
+  /** Yields the value, and each change. */
+  watch(options?: LoopOptions): AsyncIterable<Versioned<T>>;
+}
+
+export interface Client extends Disposable {
+  readonly status: ClientStatus;
+  /** Why the client is not connected, once an attempt has failed. */
+  readonly error: QuorateError | undefined;
+  /** Calls the listener when `status` or `error` changes. Returns a function that unsubscribes. */
+  onStatus(listener: (status: ClientStatus, error: QuorateError | undefined) => void): () => void;
+  /** Ends the loops, and rejects the open requests. */
+  close(): void;
+
+  readonly agents: {
+    get<Of = AnyApi>(kind: string, key: string): ClientAgent<Of> & { readonly id: string };
+    /** Yields what the kind publishes of the agent `KIND/KEY`, and each change. */
+    watch<Of = Value>(id: string, options?: LoopOptions): AsyncIterable<Published<Of>>;
+  };
+  ref<Of = AnyApi>(id: string): ClientAgent<Of>;
+  call<Reply = Value>(
+    id: string,
+    message?: unknown,
+    options?: ClientCallOptions & Some<{ method: string }>,
+  ): Promise<Reply>;
+  /** Reads a streamed reply. It is not stored, so it throws `UNKNOWN_OUTCOME` if the connection is lost. */
+  stream<Item = Value>(
+    id: string,
+    message?: unknown,
+    options?: RequestOptions & Some<{ method: string }>,
+  ): AsyncIterable<Item>;
+  readonly streams: { get<T = unknown>(name: string): ClientStream<T> };
+  readonly workflows: {
+    start<Result = Value>(
+      workflow: string,
+      input?: unknown,
+      options?: RequestOptions & Some<{ id: string }>,
+    ): Promise<ClientRun<Result>>;
+    get<Result = Value>(id: string): ClientRun<Result>;
+    list(
+      options?: RequestOptions &
+        Some<{ agent: string; workflow: string; open: boolean; state: WorkflowStatus['state']; limit: number }>,
+    ): Promise<WorkflowStatus[]>;
+  };
+  tasks<Input = Value, Result = Value>(queue: string): ClientQueue<Input, Result>;
+  map<V = Value>(name: string): ClientMap<V>;
+  variable<T = Value>(name: string): ClientVariable<T>;
+
+  /** Asks any route of the HTTP API that has one reply, such as `counter`. */
+  request<Reply = Value>(route: string, args?: object, options?: ClientCallOptions): Promise<Reply>;
+  /** Reads any route of the HTTP API that has several replies. */
+  subscribe<Item = Value>(route: string, args?: object, options?: LoopOptions): AsyncIterable<Item>;
+}

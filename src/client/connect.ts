@@ -1,0 +1,89 @@
+/** Checks the arguments of `connect`, and assembles a client. */
+import { QuorateError, readable } from '../base/errors.ts';
+import type { Client, ClientOptions, ClientRun } from './client.ts';
+import { Connection, isToken } from './connection.ts';
+import { agentOf, callsOf, fieldsOf, loopOf, mapOf, queueOf, runOf, streamOf, variableOf } from './handles.ts';
+import { Requests } from './requests.ts';
+
+const invalid = (text: string): QuorateError => new QuorateError('INVALID_ARGUMENT', text);
+
+function socketUrl(given: string | URL): string {
+  // In a page, 'app.example' would pass for a relative path.
+  const url = readable(
+    () => new URL(given, `${given}`.startsWith('/') ? Reflect.get(globalThis, 'location').href : undefined),
+  );
+  if (url === undefined || !/^(http|ws)s?:$/.test(url.protocol))
+    throw invalid(`'${given}' is not the address of a node. Write it like wss://app.example or ws://127.0.0.1:8080.`);
+  const path = /^\/(v1\/?)?$/.test(url.pathname) ? '/v1/ws' : url.pathname;
+  return `${url.protocol.replace('http', 'ws')}//${url.host}${path}${url.search}`;
+}
+
+/**
+ * Returns a client at once. It connects to the first address that answers, and to the next when that is lost. An address
+ * without a path gets `/v1/ws`. Throws `INVALID_ARGUMENT`.
+ *
+ * @example
+ * const client = connect(['wss://a.example', 'wss://b.example'], { token: fetchToken });
+ * await client.agents.get<Account>('account', 'ada').pay(5);
+ */
+export function connect(addresses: string | URL | readonly (string | URL)[], options: ClientOptions): Client {
+  const urls = [addresses].flat().map(socketUrl);
+  const { token, offlineMs = 30_000, ...others } = { ...options };
+  const [other] = Object.keys(others);
+  if (urls.length === 0) throw invalid('connect needs the address of at least one node.');
+  if (other !== undefined) throw invalid(`connect has no option '${other}'. It has token and offlineMs.`);
+  if (!(offlineMs > 0)) throw invalid('offlineMs must be above 0.');
+  if (typeof token !== 'function' && !isToken(token))
+    throw invalid("connect needs a token: the string of 'await mesh.access.grant(…)', or a function that fetches it.");
+  const connection = new Connection(urls, token);
+  const requests = new Requests(connection, offlineMs);
+  const close = (): void =>
+    connection.close(new QuorateError('STOPPED', 'This client is closed. Connect another.', { reason: 'closed' }));
+  return {
+    get status() {
+      return connection.status;
+    },
+    get error() {
+      return connection.error;
+    },
+    onStatus(listener) {
+      const tell = (): void => {
+        const { status, error } = connection;
+        // The listener may throw, or close the client.
+        queueMicrotask(() => connection.listeners.has(tell) && listener(status, error));
+      };
+      connection.listeners.add(tell);
+      return () => void connection.listeners.delete(tell);
+    },
+    close,
+    [Symbol.dispose]: close,
+    ...callsOf(requests),
+    ref: (id) => agentOf(requests, id, {}),
+    agents: {
+      get(kind, key) {
+        if (typeof key !== 'string' || key === '')
+          throw invalid("agents.get needs a kind and a key, such as ('chat', 'ada').");
+        return agentOf(requests, `${kind}/${key}`, { id: `${kind}/${key}` });
+      },
+      watch: (agent, given) =>
+        loopOf(given, async function* (signal) {
+          for await (const { state } of requests.loop<{ state: never }>('agents/watch', { agent }, signal)) yield state;
+        }),
+    },
+    streams: { get: (name) => streamOf(requests, name) },
+    workflows: {
+      start: async (workflow, input, given) =>
+        runOf(
+          requests,
+          (await requests.ask<ClientRun>('workflows/start', { workflow, input, ...fieldsOf(given) }, given)).id,
+        ),
+      get: (id) => runOf(requests, id),
+      list: (given) => requests.ask('workflows/list', fieldsOf(given), given),
+    },
+    tasks: (queue) => queueOf(requests, queue),
+    map: (name) => mapOf(requests, name),
+    variable: (name) => variableOf(requests, name),
+    request: (route, args = {}, given = {}) => requests.ask(route, args, given),
+    subscribe: (route, args = {}, given = {}) => loopOf(given, (signal) => requests.loop(route, args, signal)),
+  };
+}

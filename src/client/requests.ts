@@ -1,0 +1,266 @@
+/** Carries requests and loops across connections: what is sent again, and when a caller stops waiting. */
+import { whenSettled } from '../base/catching.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Backoff } from '../base/runtime/backoff.ts';
+import type { ClientCallOptions, RequestOptions } from './client.ts';
+import { after, backoff, type Connection, errorOf, type Ready, type Reply } from './connection.ts';
+import { read, write } from './json.ts';
+import { positions } from './resuming.ts';
+
+/** A read that is missing here only gets a key, which the node ignores. */
+const reads = /\/(get|list|info|status|result|attach|show|steps|input|questions)$/;
+
+export class Requests {
+  readonly #connection: Connection;
+  readonly #offlineMs: number;
+  /** `randomUUID` is missing in pages without TLS. */
+  readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join('');
+  /** The last write of each thing whose writes keep their order. */
+  readonly #lanes = new Map<string, Promise<unknown>>();
+  #count = 0;
+
+  constructor(connection: Connection, offlineMs: number) {
+    this.#connection = connection;
+    this.#offlineMs = offlineMs;
+  }
+
+  /** Like `ask`, but it is sent only when the earlier requests of its lane have ended. */
+  inOrder<T>(lane: string, route: string, args: object, options?: ClientCallOptions): Promise<T> {
+    const before = this.#lanes.get(lane);
+    const answer = this.ask<T>(route, args, options, before);
+    const last: Promise<unknown> = Promise.all([before, whenSettled(answer)]).then(
+      () => this.#lanes.get(lane) === last && this.#lanes.delete(lane),
+    );
+    this.#lanes.set(lane, last);
+    // A promise of its own, so that a failure that nobody awaits is still reported.
+    return answer.then();
+  }
+
+  async ask<T>(route: string, args: object, options: ClientCallOptions = {}, turn?: Promise<unknown>): Promise<T> {
+    const id = ++this.#count;
+    const isCall = route === 'agents/call';
+    const key = reads.test(route) ? undefined : (options.idempotencyKey ?? `${this.#keyPrefix}-${id.toString(36)}`);
+    // A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
+    let fields = write(isCall ? { key, ...args } : args);
+    const exchange = new Exchange(
+      this.#connection,
+      { id, route, isWrite: key !== undefined, isPatient: route.endsWith('/result'), offlineMs: this.#offlineMs },
+      options,
+    );
+    try {
+      if (turn !== undefined) await exchange.follow(turn);
+      for (;;) {
+        while (!exchange.send(fields, isCall ? undefined : key)) await exchange.connected();
+        const reply = await exchange.next();
+        if (reply?.type === 'end') return reply.value as T;
+        if (reply?.type === 'item')
+          throw new QuorateError('INVALID_ARGUMENT', `'${route}' has several replies. Use subscribe.`);
+        await exchange.recover(reply);
+        if (isCall) fields = write({ ...(read(fields) as object), again: true });
+      }
+    } finally {
+      exchange.end();
+    }
+  }
+
+  async *loop<T>(route: string, args: object, signal: AbortSignal): AsyncGenerator<T, void> {
+    const position = positions.get(route)?.({ ...args });
+    const id = ++this.#count;
+    const exchange = new Exchange(
+      this.#connection,
+      { id, route, isWrite: !position, isPatient: !!position, offlineMs: this.#offlineMs },
+      { signal },
+    );
+    try {
+      for (let fields = write(args); ; fields = write({ ...args, ...position.resume() })) {
+        while (!exchange.send(fields)) await exchange.connected();
+        let reply = await exchange.next();
+        for (; reply?.type === 'item'; reply = await exchange.next()) {
+          if (position?.pass(reply.value as never) ?? true) yield reply.value as T;
+        }
+        if (reply?.type === 'end') {
+          if ('value' in reply) yield reply.value as T;
+          return;
+        }
+        if (position === undefined)
+          throw reply?.error ? errorOf(reply.error) : unknown(route, 'The connection was lost.');
+        await exchange.recover(reply);
+      }
+    } finally {
+      exchange.end();
+    }
+  }
+}
+
+const unknown = (route: string, why: string, reason = 'offline'): QuorateError =>
+  new QuorateError('UNKNOWN_OUTCOME', `'${route}' may have had its effect: find out before you repeat it. ${why}`, {
+    reason,
+  });
+
+interface Asked {
+  readonly id: number;
+  readonly route: string;
+  readonly isWrite: boolean;
+  /** Whether it outlasts any outage, once the client has been connected. */
+  readonly isPatient: boolean;
+  readonly offlineMs: number;
+}
+
+/** One request, however often it is sent. Each of its waits ends with its signal, its deadline and the client. */
+class Exchange {
+  readonly #connection: Connection;
+  readonly #asked: Asked;
+  readonly #signal: AbortSignal | undefined;
+  readonly #deadline: ReturnType<typeof after>;
+  /** Undefined stands for the loss of the connection. Credit bounds their number. */
+  readonly #replies: (Reply | undefined)[] = [];
+  #failure: { readonly error: unknown } | undefined;
+  #resolve: (() => void) | undefined;
+  #firstSentAt: number | undefined;
+  #lostAt: number | undefined;
+  #backoff: Backoff | undefined;
+
+  constructor(connection: Connection, asked: Asked, { signal, timeoutMs }: RequestOptions) {
+    signal?.throwIfAborted();
+    if (timeoutMs !== undefined && !(timeoutMs > 0))
+      throw new QuorateError('INVALID_ARGUMENT', 'timeoutMs must be above 0.');
+    this.#connection = connection;
+    this.#asked = asked;
+    this.#signal = signal;
+    signal?.addEventListener('abort', this.#onAbort);
+    if (timeoutMs === undefined) return;
+    this.#deadline = after(timeoutMs, () => {
+      const text = `There was no reply within ${timeoutMs} ms. ${connection.error?.message ?? 'A higher timeoutMs waits longer.'}`;
+      this.#fail(this.#outcome(new QuorateError('TIMED_OUT', text, { reason: 'deadline', afterMs: timeoutMs })));
+    });
+  }
+
+  /** Returns false if there is no connection. */
+  send(args: string, key?: string): boolean {
+    this.#check();
+    const connection = this.#connection;
+    if (connection.status !== 'connected') return false;
+    const { id, route, isWrite } = this.#asked;
+    const { maxBytes, keepKeysMs } = connection.terms as Ready;
+    const frame = `{"type":"request","id":${id},"op":${write(route)},${key === undefined ? '' : `"key":${write(key)},`}"args":${args}}`;
+    // The node would close the connection, and so disturb the other requests.
+    if (frame.length * 3 > maxBytes && new TextEncoder().encode(frame).length > maxBytes) {
+      const text = `This request is too large: its grant allows ${maxBytes} bytes. Send less, or ask for a higher 'maxBytes'.`;
+      throw this.#outcome(new QuorateError('PAYLOAD_TOO_LARGE', text, { limit: maxBytes }));
+    }
+    // Timers stand still while a device sleeps.
+    if (this.#firstSentAt === undefined) this.#firstSentAt = Date.now();
+    else if (isWrite && Date.now() - this.#firstSentAt > keepKeysMs * 0.9)
+      throw unknown(route, 'It is too old to be sent again.');
+    connection.receivers.set(id, (reply) => {
+      if (reply?.type !== 'item') connection.receivers.delete(id);
+      this.#replies.push(reply);
+      this.#wake();
+    });
+    connection.send(frame);
+    return true;
+  }
+
+  async next(): Promise<Reply | undefined> {
+    while (this.#replies.length === 0 && !this.#failure) await this.#change();
+    this.#check();
+    const reply = this.#replies.shift();
+    if (reply?.credit) this.#say('credit');
+    if (reply?.type === 'item') this.#lostAt = undefined;
+    return reply;
+  }
+
+  /** Resolves when the request may be sent again after this reply, or throws its error. */
+  async recover(reply: Reply | undefined): Promise<void> {
+    if (reply?.error === undefined) {
+      this.#lostAt = Date.now();
+      return;
+    }
+    const error = errorOf(reply.error);
+    const { reason } = error.data;
+    const isLimited = error.code === 'RATE_LIMITED';
+    // After a reconnect all requests come at once, and those of the lost connection may still count.
+    if (isLimited && this.#lostAt !== undefined) {
+      if (!this.#asked.isPatient && Date.now() - this.#lostAt > this.#asked.offlineMs) throw this.#outcome(error);
+    } else if (reason !== (isLimited ? 'unread' : 'in-flight')) throw error;
+    this.#backoff ??= backoff(2_000);
+    const timer = after(this.#backoff.next(), this.#wake);
+    await this.#change();
+    clearTimeout(timer);
+  }
+
+  async follow(turn: Promise<unknown>): Promise<void> {
+    let isTurn = false;
+    void turn.then(() => {
+      isTurn = true;
+      this.#wake();
+    });
+    // An outage counts for all that wait in a lane at once.
+    while (!isTurn) await (this.#connection.status === 'connected' ? this.#statusChange() : this.connected());
+  }
+
+  async connected(): Promise<void> {
+    const connection = this.#connection;
+    const { isPatient, offlineMs } = this.#asked;
+    const giveUp = (): void => {
+      const text = `There was no connection within ${offlineMs} ms. Check the address and the token function.`;
+      this.#fail(this.#outcome(connection.error ?? new QuorateError('NOT_DELIVERED', text, { reason: 'offline' })));
+    };
+    const timer = isPatient && connection.terms ? undefined : after(offlineMs, giveUp);
+    try {
+      while (connection.status !== 'connected') {
+        await this.#statusChange();
+        if (connection.seemsWrong) giveUp();
+      }
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  end(): void {
+    clearTimeout(this.#deadline);
+    this.#signal?.removeEventListener('abort', this.#onAbort);
+    this.#say('cancel');
+    this.#connection.receivers.delete(this.#asked.id);
+  }
+
+  #say(type: 'cancel' | 'credit'): void {
+    const { id } = this.#asked;
+    if (this.#connection.receivers.has(id)) this.#connection.send(`{"type":"${type}","id":${id}}`);
+  }
+
+  /** An error must not say that nothing was done, once a write is on its way. */
+  #outcome(error: QuorateError): QuorateError {
+    const { isWrite, route } = this.#asked;
+    return isWrite && this.#firstSentAt !== undefined
+      ? unknown(route, error.message, error.data['reason'] as string)
+      : error;
+  }
+
+  #check(): void {
+    if (this.#failure) throw this.#failure.error;
+    if (this.#connection.status === 'closed') throw this.#outcome(this.#connection.error as QuorateError);
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    this.end();
+    this.#wake();
+  }
+
+  async #statusChange(): Promise<void> {
+    this.#check();
+    this.#connection.listeners.add(this.#wake);
+    await this.#change();
+    this.#connection.listeners.delete(this.#wake);
+  }
+
+  #change(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve;
+    });
+  }
+
+  readonly #wake = (): void => this.#resolve?.();
+  readonly #onAbort = (): void => this.#fail(this.#signal?.reason);
+}

@@ -1,0 +1,56 @@
+/** Serves clients over WebSocket: chooses the protocol of an upgrade, and mounts on a server. */
+import type { IncomingMessage, Server } from 'node:http';
+import type { Mesh } from '../../index.ts';
+import { Entrance, turnAway } from './entrance.ts';
+import { type Gateway, type GatewayOptions, settingsOf } from './options.ts';
+import { requestProtocol } from './requests.ts';
+
+/**
+ * Serves `quorate/client`. Each client may do what its token grants. Throws `INVALID_ARGUMENT` for invalid options.
+ *
+ * @example
+ * await using gateway = serveClients(mesh, { server: app.listen(8080) });
+ */
+export function serveClients<Custom, Services>(given: Mesh<Custom, Services>, options: GatewayOptions = {}): Gateway {
+  const mesh = given as unknown as Mesh; // The application's own types are irrelevant here.
+  const settings = settingsOf(options);
+  const entrance = new Entrance(mesh, settings);
+  const requests = requestProtocol(mesh, settings);
+  const upgrade: Gateway['upgrade'] = (request, socket, head) => entrance.accept({ request, socket, head }, requests);
+  const unmount = settings.server && mount(settings.server, settings.path, upgrade);
+  const close = (): Promise<void> => {
+    unmount?.();
+    unsubscribe();
+    return entrance.close();
+  };
+  const unsubscribe = mesh.on('stopped', () => void close());
+  return {
+    get connections() {
+      return entrance.connections;
+    },
+    upgrade,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+type Choosing = Server & { shouldUpgradeCallback?: ((request: IncomingMessage) => boolean) | undefined };
+
+function mount(server: Choosing, path: string, upgrade: Gateway['upgrade']): () => void {
+  const isOurs = ({ url = '' }: IncomingMessage): boolean => url.split('?')[0] === path;
+  const isAlone = (): boolean => server.listeners('upgrade').every((other) => other === listener);
+  const listener: Gateway['upgrade'] = (request, socket, head) => {
+    if (isOurs(request)) upgrade(request, socket, head);
+    else if (isAlone()) turnAway(socket, '404 Not Found');
+  };
+  // The first listener would take from the application each request that merely offers an upgrade, such as to h2c.
+  const before = server.shouldUpgradeCallback;
+  const choose = (request: IncomingMessage): boolean =>
+    (isOurs(request) || !isAlone()) && (before?.call(server, request) ?? true);
+  server.shouldUpgradeCallback = choose;
+  server.on('upgrade', listener);
+  return () => {
+    server.off('upgrade', listener);
+    if (server.shouldUpgradeCallback === choose) server.shouldUpgradeCallback = before;
+  };
+}

@@ -1,0 +1,178 @@
+/** The WebSocket of an admitted client. It ends with the token, notices silence, and counts what waits to be read. */
+import type { Duplex } from 'node:stream';
+import type { WebSocket } from 'ws';
+import type { Mesh, Principal } from '../../index.ts';
+import { type Problem, problemForClients, type Refusal, refusal } from '../http/problems.ts';
+import { authenticate } from '../web/requests.ts';
+import type { GatewaySettings } from './options.ts';
+
+/** What is spoken on a line. */
+export interface Protocol {
+  /** The subprotocol. */
+  readonly name: string;
+  /** Returns the last frame of a connection that is refused or ended. */
+  farewell(problem: Problem): string | Uint8Array;
+  /** May throw to refuse the client. */
+  open(line: Line): Speaker;
+}
+
+export interface Speaker {
+  /** May throw to end the line. */
+  onMessage(data: Buffer, isBinary: boolean): void;
+  onHeartbeat(): void;
+  onClose(): void;
+}
+
+interface LineParts {
+  readonly mesh: Mesh;
+  readonly settings: GatewaySettings;
+  readonly ws: WebSocket;
+  readonly socket: Duplex;
+  readonly protocol: Protocol;
+  /** The bytes that wait on all lines of each subject. */
+  readonly unread: Map<string, number>;
+}
+
+type Account = Pick<Principal, 'subject' | 'limits'>;
+
+/** The holders of the server's own token count as one subject. No grant has this name. */
+const owner: Account = {
+  subject: '',
+  limits: { requestsPerSecond: 100_000, connections: 1e9, openRequests: 16_384, maxBytes: 128 * 2 ** 20 },
+};
+export const accountOf = (client: Principal | undefined): Account => client ?? owner;
+
+/** With so many unread bytes, streams wait; the client is no longer heard; its subject gets only small frames. */
+const backlog = { full: 64 * 1024, deaf: 2 ** 20, ofSubject: 32 * 2 ** 20 } as const;
+const smallFrame = 16 * 1024;
+/** What a waiting frame takes besides its content. */
+const frameBytes = 512;
+const farewellMs = 500;
+
+export const leaving = (): Refusal =>
+  refusal(503, 'STOPPED', 'This node no longer serves clients. Connect to another.');
+
+/** Says why, and closes the connection whether or not the client agrees. */
+export function dismiss(ws: WebSocket, protocol: Protocol, error: unknown): void {
+  const problem = problemForClients(error);
+  ws.send(protocol.farewell(problem));
+  ws.close(4_000 + problem.status, problem.code);
+  const timer = setTimeout(() => ws.terminate(), farewellMs);
+  ws.once('close', () => clearTimeout(timer));
+}
+
+export class Line {
+  /** Undefined for the server's own token. A renewal replaces it. */
+  client: Principal | undefined;
+  /** Resolves when the socket has closed. */
+  readonly gone: Promise<void>;
+  readonly #parts: LineParts;
+  readonly #speaker: Speaker;
+  readonly #heart: NodeJS.Timeout;
+  #unsubscribe: (() => void) | undefined;
+  #unread = 0;
+  readonly #waiting = new Set<() => void>();
+  #silentBeats = 0;
+  #isOpen = true;
+
+  constructor(parts: LineParts, client: Principal | undefined) {
+    const { ws, socket, protocol, settings } = parts;
+    this.#parts = parts;
+    this.client = client;
+    this.#speaker = protocol.open(this);
+    this.#follow(client);
+    this.#heart = setInterval(() => this.#beat(), settings.heartbeatMs).unref();
+    this.gone = new Promise((resolve) => socket.once('close', () => resolve(this.#end())));
+    socket.on('data', () => {
+      this.#silentBeats = 0;
+    });
+    ws.on('error', ({ message }) => this.close(refusal(400, 'INVALID_ARGUMENT', message)));
+    ws.on('message', (data: Buffer, isBinary) => {
+      try {
+        if (this.#isOpen) this.#speaker.onMessage(data, isBinary);
+      } catch (error) {
+        this.close(error);
+      }
+    });
+  }
+
+  /** Whether a sender that can wait should do so, with `onRoom`. */
+  get isFull(): boolean {
+    return this.#unread > backlog.full;
+  }
+
+  /** Calls the listener once, when the line is no longer full. Returns a function that unsubscribes. */
+  onRoom(listener: () => void): () => void {
+    this.#waiting.add(listener);
+    return () => void this.#waiting.delete(listener);
+  }
+
+  /** Reports whether a frame of this size may be added to what the subject has left unread. */
+  takes(bytes: number): boolean {
+    return bytes <= smallFrame || (this.#parts.unread.get(accountOf(this.client).subject) ?? 0) <= backlog.ofSubject;
+  }
+
+  send(frame: string | Uint8Array): void {
+    if (!this.#isOpen) return;
+    const binary = typeof frame !== 'string';
+    // As bytes, a frame that waits takes no heap.
+    const bytes = binary ? frame : Buffer.from(frame);
+    const weight = bytes.length + frameBytes;
+    this.#count(weight);
+    this.#parts.ws.send(bytes, { binary }, () => this.#count(-weight));
+  }
+
+  /** Replaces the token with another of the same subject. Rejects like `access.verify`. */
+  async renew(token: string): Promise<void> {
+    const client = await authenticate(this.#parts.mesh, `Bearer ${token}`, this.#parts.settings.token);
+    if (client?.subject !== this.client?.subject)
+      throw refusal(403, 'NOT_PERMITTED', 'The new token has another subject. Connect anew for it.', {
+        reason: 'subject',
+      });
+    if (this.#isOpen) this.#follow(client);
+  }
+
+  close(error: unknown): void {
+    if (this.#isOpen) dismiss(this.#parts.ws, this.#parts.protocol, error);
+    this.#end();
+  }
+
+  #follow(client: Principal | undefined): void {
+    this.#unsubscribe?.();
+    this.client = client;
+    this.#unsubscribe = client?.onEnd((error) => this.close(error));
+  }
+
+  #count(bytes: number): void {
+    const { ws, unread } = this.#parts;
+    const { subject } = accountOf(this.client);
+    const ofSubject = (unread.get(subject) ?? 0) + bytes;
+    if (ofSubject === 0) unread.delete(subject);
+    else unread.set(subject, ofSubject);
+    this.#unread += bytes;
+    // While its pongs are not heard, a client shows that it lives by reading.
+    if (bytes < 0 && ws.isPaused) this.#silentBeats = 0;
+    if (this.#unread > backlog.deaf) ws.pause();
+    else if (ws.isPaused) ws.resume();
+    if (this.isFull || this.#waiting.size === 0) return;
+    const listeners = [...this.#waiting];
+    this.#waiting.clear();
+    for (const listener of listeners) listener();
+  }
+
+  #beat(): void {
+    if (++this.#silentBeats > 2) this.#parts.ws.terminate();
+    else {
+      this.#parts.ws.ping();
+      this.#speaker.onHeartbeat();
+    }
+  }
+
+  #end(): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    clearInterval(this.#heart);
+    this.#unsubscribe?.();
+    this.#speaker.onClose();
+  }
+}

@@ -1,0 +1,49 @@
+/** The options of `serveClients`, and what it returns. */
+import type { IncomingMessage, Server } from 'node:http';
+import { Server as NetServer } from 'node:net';
+import type { Duplex } from 'node:stream';
+import * as v from 'valibot';
+import { checkOptions, count, entries, type HttpOptions, type Settings } from '../http/options.ts';
+
+export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'onError'> {
+  /** Your server of `node:http` or `node:https`. Without it, call `upgrade` yourself. */
+  readonly server?: Server | undefined;
+  /** The path on `server`. Default: `/v1/ws`. */
+  readonly path?: string | undefined;
+  /** Of all subjects together. Default 20,000. */
+  readonly maxConnections?: number | undefined;
+  /** Each side gives up a connection that is silent for two of these. Default 15,000. */
+  readonly heartbeatMs?: number | undefined;
+  /** How long the answer to a write is kept, for a client that has lost it. Default: an hour. */
+  readonly keepKeysMs?: number | undefined;
+}
+
+export interface Gateway extends AsyncDisposable {
+  /** How many clients are connected. */
+  readonly connections: number;
+  /** Takes the arguments of a server's `upgrade` event, whatever their path. */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void;
+  /** Sends the clients to other nodes. It also happens when the mesh stops. Your server stays open. */
+  close(): Promise<void>;
+}
+
+export interface GatewaySettings extends Pick<Settings, 'token' | 'admin' | 'onError' | 'heartbeatMs' | 'keepKeysMs'> {
+  readonly server?: Server | undefined;
+  readonly path: string;
+  readonly maxConnections: number;
+}
+
+const aServer = 'must be a server of node:http or node:https, such as the result of app.listen()';
+const aPath = 'must be a path such as /v1/ws, without a slash at its end';
+const known = {
+  token: entries.token,
+  admin: entries.admin,
+  onError: entries.onError,
+  heartbeatMs: entries.heartbeatMs,
+  server: v.optional(v.custom<Server>((given) => given instanceof NetServer, aServer)),
+  path: v.optional(v.pipe(v.string(aPath), v.regex(/^(\/[^/?#\s]+)+$/, aPath)), '/v1/ws'),
+  maxConnections: count(20_000),
+  keepKeysMs: count(3_600_000),
+} satisfies Record<keyof GatewayOptions, unknown>;
+
+export const settingsOf = (options: GatewayOptions): GatewaySettings => checkOptions('serveClients', known, options);

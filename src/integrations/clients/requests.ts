@@ -1,0 +1,208 @@
+/** The protocol of `quorate/client`: the requests of one line, each with its own flow of replies. */
+import { createHash } from 'node:crypto';
+import { QuorateError } from '../../base/errors.ts';
+import { fairnessOf, type Place } from '../../control/access/fairness.ts';
+import { admit, demand } from '../../control/access/guard.ts';
+import { writeValue } from '../../control/json-form.ts';
+import type { Fields, Input, Operation } from '../../control/operation.ts';
+import type { Mesh } from '../../index.ts';
+import { refusal } from '../http/problems.ts';
+import type { Replies } from '../http/replies.ts';
+import { inputOfFields, operationAt } from '../http/routes.ts';
+import { problemFor, Runner } from '../http/runner.ts';
+import { HeapShare } from '../web/heap-share.ts';
+import { idOfRequest, malformed, readRequest, readSignal } from './frames.ts';
+import { accountOf, type Line, leaving, type Protocol, type Speaker } from './line.ts';
+import type { GatewaySettings } from './options.ts';
+
+interface Shared {
+  readonly mesh: Mesh;
+  readonly settings: GatewaySettings;
+  readonly runner: Runner;
+}
+
+interface Open {
+  readonly id: number;
+  readonly operation: Operation;
+  /** The input as the grant has confined it. */
+  readonly admitted: Input<Fields>;
+  readonly over: AbortController;
+  /** Whether it goes on when the line is lost, so that its repeat finds the answer. */
+  readonly outlivesLine: boolean;
+  /** The batches that were sent, and have not been credited. */
+  owed: number;
+  wake?: () => void;
+  deadline?: NodeJS.Timeout;
+}
+
+const batch = { items: 64, characters: 256 * 1024, most: 4 } as const;
+const outliveMs = 60_000;
+const freeRenewalMs = 1_000;
+
+const cancelled = (): Error => new QuorateError('UNKNOWN_OUTCOME', 'The client has left.', { reason: 'cancelled' });
+const idOfKey = (subject: string, key: string): string =>
+  createHash('sha256')
+    .update(JSON.stringify([subject, key]))
+    .digest('hex')
+    .slice(0, 32);
+
+export function requestProtocol(mesh: Mesh, settings: GatewaySettings): Protocol {
+  const shared = { mesh, settings, runner: new Runner(mesh, settings) };
+  return {
+    name: 'quorate.v1',
+    farewell: (error) => writeValue({ type: 'error', error }),
+    open: (line) => new Requests(shared, line),
+  };
+}
+
+class Requests implements Speaker {
+  readonly #shared: Shared;
+  readonly #line: Line;
+  readonly #open = new Map<number, Open>();
+  /** The socket keeps the limit of its first token. */
+  readonly #maxBytes: number;
+  #isRenewing = false;
+  #renewedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(shared: Shared, line: Line) {
+    this.#shared = shared;
+    this.#line = line;
+    this.#maxBytes = accountOf(line.client).limits.maxBytes;
+    this.#sayReady();
+  }
+
+  onMessage(data: Buffer, isBinary: boolean): void {
+    if (isBinary) throw malformed('it must be text');
+    const id = idOfRequest(data);
+    if (id !== undefined) {
+      if (this.#open.has(id)) throw malformed(`request ${id} is still open`);
+      this.#answer(id, data).catch((error) => this.#line.close(error));
+      return;
+    }
+    const frame = readSignal(data);
+    if (frame.type === 'renew') {
+      this.#renew(frame.token).catch((error) => this.#line.close(error));
+      return;
+    }
+    const open = this.#open.get(frame.id);
+    if (open === undefined) return;
+    if (frame.type === 'cancel') open.over.abort(cancelled());
+    else {
+      open.owed = Math.max(0, open.owed - 1);
+      open.wake?.();
+    }
+  }
+
+  onHeartbeat(): void {
+    this.#line.send('{"type":"heartbeat"}');
+  }
+
+  onClose(): void {
+    for (const open of this.#open.values()) {
+      if (open.outlivesLine) open.deadline = setTimeout(() => open.over.abort(cancelled()), outliveMs).unref();
+      else open.over.abort(cancelled());
+    }
+  }
+
+  #sayReady(): void {
+    const { client } = this.#line;
+    const { heartbeatMs, keepKeysMs } = this.#shared.settings;
+    const maxBytes = Math.min(this.#maxBytes, accountOf(client).limits.maxBytes);
+    const token = client && { subject: client.subject, expiresInMs: client.expiresAt - Date.now() };
+    this.#line.send(JSON.stringify({ type: 'ready', ...token, heartbeatMs, keepKeysMs, maxBytes }));
+  }
+
+  async #renew(token: string): Promise<void> {
+    if (this.#isRenewing) throw malformed('the last renew has not been answered');
+    // A client that is at the limit of its rate must still be able to renew.
+    if (performance.now() - this.#renewedAt < freeRenewalMs)
+      fairnessOf(this.#shared.mesh).pace(accountOf(this.#line.client));
+    this.#isRenewing = true;
+    await this.#line.renew(token);
+    this.#isRenewing = false;
+    this.#renewedAt = performance.now();
+    const { client } = this.#line;
+    for (const { operation, admitted, over } of this.#open.values()) {
+      if (client === undefined || typeof operation.access !== 'object') continue;
+      try {
+        for (const need of operation.access.needs(admitted)) demand(client, need);
+      } catch (error) {
+        over.abort(error);
+      }
+    }
+    this.#sayReady();
+  }
+
+  async #answer(id: number, data: Buffer): Promise<void> {
+    const { mesh, settings, runner } = this.#shared;
+    const { client } = this.#line;
+    const share = new HeapShare();
+    let place: Place | undefined;
+    let operation: Operation | undefined;
+    let open: Open | undefined;
+    try {
+      place = fairnessOf(mesh).enter(accountOf(client), 'openRequests');
+      place.take(data.length);
+      const frame = readRequest(data, share);
+      operation = operationAt(frame.op, 'POST', settings.admin && client === undefined);
+      const given = inputOfFields(operation, frame.args ?? {}, share);
+      const asked = operation.isReading ? undefined : (frame.key ?? undefined);
+      // What can take its id from the key needs no record.
+      const named =
+        asked === undefined ? undefined : operation.repeatable?.(given, idOfKey(accountOf(client).subject, asked));
+      const [input, key] = named === undefined ? [given, asked] : [named, undefined];
+      // Before a key is stored, or its answer is repeated.
+      const admitted = client === undefined ? input : admit(operation, input, client);
+      const outlivesLine = key !== undefined && !operation.isStreamed;
+      open = { id, operation, admitted, over: new AbortController(), outlivesLine, owed: 0 };
+      this.#open.set(id, open);
+      const request = { operation, input, client, key, signal: open.over.signal };
+      const value = await (operation.isStreamed ? this.#stream(open, runner.replies(request)) : runner.reply(request));
+      this.#reply(open, `{"type":"end","id":${id}${value === undefined ? '' : `,"value":${value}`}}`);
+    } catch (error) {
+      const hasFailed = open?.over.signal.aborted === false;
+      open?.over.abort(error);
+      // Another node can complete what has failed only because this one stops.
+      if (hasFailed && mesh.status().state !== 'running') throw leaving();
+      this.#line.send(writeValue({ type: 'error', id, error: problemFor(client, operation, error) }));
+    } finally {
+      this.#open.delete(id);
+      clearTimeout(open?.deadline);
+      place?.leave();
+      share.release();
+    }
+  }
+
+  /** Asks for each reply only when the socket and the client's loop have room for it. */
+  async #stream(open: Open, replies: Replies): Promise<undefined> {
+    const { signal } = open.over;
+    const wake = (): void => open.wake?.();
+    signal.addEventListener('abort', wake);
+    let [items, characters] = [0, 0];
+    for await (const { json = 'null' } of replies) {
+      characters += json.length;
+      const endsBatch = ++items >= batch.items || characters >= batch.characters;
+      if (endsBatch) [items, characters, open.owed] = [0, 0, open.owed + 1];
+      this.#reply(open, `{"type":"item","id":${open.id},${endsBatch ? '"credit":true,' : ''}"value":${json}}`);
+      while (!signal.aborted && (open.owed >= batch.most || this.#line.isFull)) {
+        const unsubscribe = this.#line.isFull ? this.#line.onRoom(wake) : undefined;
+        await new Promise<void>((resolve) => {
+          open.wake = resolve;
+        });
+        unsubscribe?.();
+      }
+      signal.throwIfAborted();
+    }
+  }
+
+  #reply({ operation, over }: Open, frame: string): void {
+    over.signal.throwIfAborted();
+    if (!this.#line.takes(frame.length)) {
+      const detail = 'The reply was dropped, because this subject has too many unread ones. Ask for less at once.';
+      throw operation.isReading
+        ? refusal(429, 'RATE_LIMITED', detail, { reason: 'unread', retryAfterMs: 1_000 })
+        : refusal(504, 'UNKNOWN_OUTCOME', detail, { reason: 'unread' });
+    }
+    this.#line.send(frame);
+  }
+}

@@ -1,0 +1,103 @@
+/** Runs the operations of admitted requests, for HTTP and for WebSocket. */
+import { stopped } from '../../base/errors.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { type Facts, gatherFacts } from '../../control/facts.ts';
+import { writeValue } from '../../control/json-form.ts';
+import type { Fields, Input, Operation } from '../../control/operation.ts';
+import type { Mesh, Principal } from '../../index.ts';
+import { IdempotencyKeys, type KeySettings } from './idempotency.ts';
+import { type Problem, problemForClients, problemOf } from './problems.ts';
+import type { Replies } from './replies.ts';
+import { withFields } from './routes.ts';
+
+interface Admitted {
+  readonly operation: Operation;
+  readonly input: Input<Fields>;
+  readonly client: Principal | undefined;
+  /** With a key, the request runs at most once in the mesh. */
+  readonly key: string | undefined;
+  readonly signal: AbortSignal;
+  readonly onReplay?: () => void;
+}
+
+export const problemFor = (client: Principal | undefined, operation: Operation | undefined, error: unknown): Problem =>
+  (client ? problemForClients : problemOf)(error, (text) => withFields(text, operation ?? { input: {} }));
+
+const jsonOf = (answer: unknown): string | undefined => (answer === undefined ? undefined : writeValue(answer));
+
+export class Runner {
+  readonly #mesh: Mesh;
+  readonly #settings: KeySettings;
+  /** By whether they are kept in the zone, where a hybrid node has them without its link. */
+  readonly #keys = new Map<boolean, IdempotencyKeys>();
+  #facts: Facts | undefined;
+
+  constructor(mesh: Mesh, settings: KeySettings) {
+    this.#mesh = mesh;
+    this.#settings = settings;
+  }
+
+  replies({ operation, input, client, key, signal, onReplay }: Admitted): Replies {
+    const run = (given: Input<Fields>): Replies => this.#run(operation, given, signal, client);
+    if (key === undefined) return run(input);
+    const describe = (error: unknown): Problem => problemFor(client, operation, error);
+    return this.#keysFor(input).once({ key, subject: client?.subject, operation, input, run, describe, onReplay });
+  }
+
+  /** Resolves with the JSON of a single reply. Calls come this way, so it avoids the generators where it can. */
+  async reply(request: Admitted): Promise<string | undefined> {
+    const { operation, input, client, key, signal } = request;
+    if (key !== undefined) return (await Array.fromAsync(this.replies(request)))[0]?.json;
+    return jsonOf(await untilAborted(this.#start(operation, input, signal, client) as Promise<unknown>, signal));
+  }
+
+  #start(
+    operation: Operation,
+    input: Input<Fields>,
+    signal: AbortSignal,
+    client: Principal | undefined,
+  ): ReturnType<Operation['run']> {
+    signal.throwIfAborted();
+    const facts = (): Facts => {
+      this.#facts ??= gatherFacts(this.#mesh, {});
+      return this.#facts;
+    };
+    // Gathering begins with the first operation that asks, as most handlers never need it.
+    return operation.run(this.#mesh, input, {
+      signal,
+      client,
+      get facts() {
+        return facts();
+      },
+    });
+  }
+
+  async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal, client: Principal | undefined): Replies {
+    const answers = this.#start(operation, input, signal, client);
+    // An operation that ignores its signal must not keep the request open.
+    if (answers instanceof Promise) {
+      yield { json: jsonOf(await untilAborted(answers, signal)) };
+      return;
+    }
+    try {
+      for (;;) {
+        const { done, value } = await untilAborted(answers.next(), signal);
+        if (done) break;
+        yield { json: writeValue(value), offset: operation.resume?.offsetOf(value) };
+      }
+    } finally {
+      ignorePromise(answers.return());
+    }
+    // Loops end quietly when they are aborted or the mesh stops. A client must not take that for their end.
+    signal.throwIfAborted();
+    if (operation.isReading && this.#mesh.status().state !== 'running') throw stopped();
+  }
+
+  #keysFor({ scope }: Input<Fields>): IdempotencyKeys {
+    const isOfZone = scope === 'zone';
+    const keys = this.#keys.get(isOfZone) ?? new IdempotencyKeys(this.#mesh, isOfZone, this.#settings);
+    this.#keys.set(isOfZone, keys);
+    return keys;
+  }
+}

@@ -1,0 +1,71 @@
+/** Gateways on loopback that end with the test, and a client that speaks plain frames. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import { onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import { type GatewayOptions, serveClients } from '../../src/http.ts';
+import { type AccessGrant, durable, type Mesh } from '../../src/index.ts';
+import type { Json } from '../integrations/http/api.ts';
+import { node } from '../mesh/mesh-nodes.ts';
+import { pollUntil } from '../mesh/poll.ts';
+
+export async function serve(mesh: Mesh, options: GatewayOptions = {}) {
+  const server = createServer((_, response) => response.end('page'));
+  const sockets: Socket[] = [];
+  server.on('connection', (socket) => sockets.push(socket));
+  const gateway = serveClients(mesh, { server, ...options });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const cut = () => {
+    for (const socket of sockets.splice(0)) socket.destroy();
+  };
+  onTestFinished(() => {
+    cut();
+    server.close();
+    return gateway.close();
+  });
+  return { server, gateway, sockets, cut, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+const all = [{ prefix: '' }];
+export const grant = (mesh: Mesh, more: Partial<AccessGrant> & { expiresInMs?: number } = {}) =>
+  mesh.access.grant({ subject: 'ada', agents: all, maps: all, streams: all, tasks: all, variables: all, ...more });
+
+export async function served(options: GatewayOptions = {}) {
+  const mesh = await node({ mode: 'local' });
+  await mesh.registry.register('echo', (message: unknown) => message);
+  return { mesh, token: await grant(mesh), ...(await serve(mesh, options)) };
+}
+
+export const defineAccount = (mesh: Mesh) =>
+  mesh.agents.define(
+    'account',
+    ({ state }) => ({
+      total: () => state.total,
+      pay: durable(async (_, amount: number) => {
+        state.total += amount;
+        return state.total;
+      }),
+      async *digits(text: string) {
+        yield* text;
+      },
+    }),
+    { idleMs: 60_000, initialState: { total: 0 }, publish: ({ total }) => ({ total }) },
+  );
+export type Account = ReturnType<typeof defineAccount>;
+
+/** Returns a function that takes the next item. */
+export function reader<T>(items: AsyncIterable<T>) {
+  const iterator = items[Symbol.asyncIterator]();
+  return async () => (await iterator.next()).value as T;
+}
+
+export async function plain(url: string, token: string) {
+  const ws = new WebSocket(`${url}/v1/ws`, { headers: { authorization: `Bearer ${token}` } });
+  const frames: Json[] = [];
+  ws.on('message', (data) => frames.push(JSON.parse(`${data}`))).on('error', ws.terminate);
+  onTestFinished(() => ws.terminate());
+  await pollUntil(() => frames.length > 0 || ws.readyState === ws.CLOSED);
+  const ask = (id: number, op: string, args: object) => ws.send(JSON.stringify({ type: 'request', id, op, args }));
+  return { ws, frames, ask };
+}
