@@ -19,6 +19,7 @@ import { MeshStreams } from '../agents/streams/mesh-streams.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
 import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
 import { isOneOf } from '../base/catching.ts';
+import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { stacksTo } from '../base/reporting/log.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
@@ -34,6 +35,7 @@ import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
 import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/local-registry.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
@@ -75,6 +77,8 @@ export interface Platform<Custom> {
   /** Undefined when there are no other nodes. */
   readonly replicationLag: (() => number) | undefined;
   readonly report: PlatformReport;
+  /** Undefined when there are no other nodes. */
+  readonly member?: MemberParts;
   /** Read after `join`. */
   readonly libp2p?: MeshParts<Custom>['libp2p'];
 }
@@ -264,13 +268,14 @@ export async function assemble<Custom>(
     lifecycle.add('outboxes of others', () => left.stop());
   }
   const stopping = new AbortController();
-  lifecycle.add('access', () => stopping.abort());
+  lifecycle.add('access', () => stopping.abort(stopped()));
   const access = accessOver({
     ...of('coordination'),
     self,
     mesh: options.mesh,
     coordination: coordination.coordination,
     stopping: stopping.signal,
+    member: platform.member,
   });
   return {
     ...report,

@@ -6,6 +6,7 @@ import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
 import type { OpenDocuments } from '../storage/document-records.ts';
+import type { AdmissionFile } from './admission/record.ts';
 import type { ValidatorFiles } from './files/validator-files.ts';
 
 /** The environment of a member: this machine (`real-host.ts`), or a simulated one. */
@@ -21,6 +22,8 @@ export interface Host {
   readonly meshFiles?: ValidatorFiles;
   /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
+  /** Persists exclusions and network keys. Undefined if the node persists nothing. */
+  readonly admission?: AdmissionFile | undefined;
   /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */
   readonly openStates?: OpenStates | undefined;
   /** Opens the store for shared documents. Default: one in memory. */

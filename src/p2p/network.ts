@@ -62,7 +62,7 @@ export interface NetworkEvents {
   'peer:found': { readonly peer: NodeId; readonly addresses: readonly string[] };
   /** The addresses at which other nodes can reach this node have changed. */
   moved: Record<never, never>;
-  /** Input from the network was refused. Use this for counters and logs, never for control flow. */
+  /** Input from the network was refused. Use this for counters and logs: a peer can give any reason. */
   refused: {
     readonly peer?: NodeId;
     readonly reason: string;
@@ -128,6 +128,13 @@ export interface Network {
   hangUp(peer: NodeId): void;
   /** Closes all connections to a peer and refuses new ones for `forMs`. A longer ban stays in force. */
   ban(peer: NodeId, forMs: number, reason: string): void;
+  /** Closes all connections to a peer, and refuses new ones for good. The peer is told why when it dials. */
+  exclude(peer: NodeId): void;
+  /**
+   * Replaces the key of a network that has one. New connections are made with the first key, and accepted with any.
+   * With `holders`, the connections to all other peers end.
+   */
+  setKeys(keys: readonly string[], holders?: ReadonlySet<NodeId>): void;
   isConnected(peer: NodeId): boolean;
   peers(): readonly NodeId[];
   /** Returns the peers whose connections carry relayed connections or the application's own streams. */

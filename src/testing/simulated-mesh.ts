@@ -12,6 +12,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
+import type { AdmissionRecord } from '../node/admission/record.ts';
 import { assemble } from '../node/assemble.ts';
 import type { ValidatorFiles } from '../node/files/validator-files.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
@@ -261,6 +262,7 @@ class Simulation implements SimulatedMesh {
       files,
       meshFiles,
       journal,
+      admission: files.admission,
       openStates: async () => files.states,
       openDocuments: async () => files.documents,
       verifier: this.#verifier,
@@ -321,6 +323,12 @@ class SimulatedDisk implements ValidatorFiles {
   readonly feeds: MemoryFiles;
   readonly states = new MemoryChunkStore();
   readonly documents = new MemoryChunkStore();
+  readonly admission = {
+    stored: undefined as AdmissionRecord | undefined,
+    async save(record: AdmissionRecord): Promise<void> {
+      this.stored = record;
+    },
+  };
   #group: Uint8Array | undefined;
   #beganAt: number | undefined;
   readonly memory: ValidatorFiles['memory'] = {
@@ -356,6 +364,7 @@ class SimulatedDisk implements ValidatorFiles {
       for (const name of this[store].names('', Number.POSITIVE_INFINITY))
         copy[store].put(name, this[store].get(name) as Uint8Array);
     }
+    copy.admission.stored = this.admission.stored;
     copy.#group = this.#group;
     copy.#beganAt = this.#beganAt;
     return copy;

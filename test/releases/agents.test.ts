@@ -166,3 +166,15 @@ it('an alarm that a node of today calls rings, although the validators cannot co
   await host.registry.register('clock', () => 'rings');
   expect(await host.call('clock', null, { from: senderOfAlarm('clock#ring#1') })).toBe('rings');
 });
+
+it('exclusion and a new network key wait until no earlier release is a member', async () => {
+  const common = { networkKey: 'a1'.repeat(32), discover: false };
+  const present = await node({ ...common, dataDir: await directory(), coordination: { validators: ['self'] } });
+  const joining = { ...common, bootstrap: [addressOf(present)] };
+  const [old, other] = [await released(joining), await node(joining)];
+  await meet(present, old, other);
+  const refusal = { code: 'WRONG_VERSION', data: { nodes: [old.id] } };
+  await expect(present.access.rotateNetworkKey('b2'.repeat(32))).rejects.toMatchObject(refusal);
+  await expect(present.access.exclude(other.id)).rejects.toMatchObject(refusal);
+  expect(await present.access.exclude(old.id)).toEqual({ state: 'decided' });
+});

@@ -114,6 +114,21 @@ export interface Access {
    * `node`, it applies only to the keys of that node.
    */
   rotateSigningKey(options?: { readonly graceMs?: number; readonly node?: string }): Promise<void>;
+  /**
+   * Votes to exclude a member for good, by its id, and to remove it from the validators. Call it on a quorum of the
+   * validators, or with `changes: 'trust'` on one. Its holder can make a new id, so rotate the network key next.
+   * `force` goes on although some members are too old to follow.
+   */
+  exclude(node: string, options?: { readonly force?: boolean }): Promise<{ readonly state: 'voted' | 'decided' }>;
+  /**
+   * Votes, like `exclude`, for a new network key of 64 hex digits. The deciding call gives it to all running members
+   * (`nodes`), and resolves when the former key admits nobody. Those that have `missed` it must be started with it.
+   */
+  rotateNetworkKey(key: string): Promise<{
+    readonly state: 'voted' | 'decided';
+    readonly nodes: readonly string[];
+    readonly missed: readonly string[];
+  }>;
   /** Makes this process accept the tokens of an identity provider too. A later call for the same issuer replaces it. */
   trust(provider: IdentityProvider): void;
 }

@@ -13,7 +13,7 @@ const adviceOnJoining: Readonly<Record<string, string>> = {
   WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
   WRONG_VERSION:
     'Upgrade the older node. If the two cannot share a mesh, stop all nodes, upgrade them, and start them again (docs/upgrading.md).',
-  NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes.',
+  NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes. An excluded node needs a new data directory.',
   IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
 };
 

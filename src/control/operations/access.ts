@@ -1,11 +1,22 @@
-/** Operations that grant and revoke the tokens of clients. Only the node's own user can run them. */
+/** Operations on the tokens of clients, and on who may be a member. Only the node's own user can run them. */
 import type { Permissions } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, json, option, text, wholeFrom } from '../field.ts';
+import { isNodeId } from '../../base/identity/node-id.ts';
+import { argument, flag, json, option, text, wholeFrom } from '../field.ts';
+import { findNode } from '../find-node.ts';
 import { isFields } from '../json-form.ts';
 import { type Operation, operation } from '../operation.ts';
+import { networkKeyIn, readNetworkKey } from '../shell/network-key.ts';
 
 const example = `'{"agents": ["chat/ada"]}'`;
+
+const voted = 'This validator has voted. Run the same command on the others, until a quorum has.\n';
+const excluded = `Excluded for good. Its holder can still join under a new id, so check 'quorate members' and change the key:
+  quorate keygen --network --out new.key
+  quorate access rotate-network-key new.key
+The tokens that it signed have ended. If it was malicious, it may have signed as another node, so end all:
+  quorate access rotate-signing-key --grace 0
+`;
 
 export const access: readonly Operation[] = [
   operation({
@@ -45,4 +56,45 @@ export const access: readonly Operation[] = [
     run: (mesh, options) => mesh.access.rotateSigningKey(options),
     text: () => 'Further tokens are signed with new keys.\n',
   }),
+  operation({
+    name: 'access exclude',
+    access: 'local',
+    summary: 'vote to exclude a member for good',
+    input: {
+      member: argument('<node>', 'the name or id of the member', text),
+      force: option('--force', 'even if some members are too old to follow', flag),
+    },
+    run: async (mesh, { member, ...options }) =>
+      mesh.access.exclude(
+        isNodeId(member) ? member : findNode(mesh, member, mesh.coordination.validators.list().validators),
+        options,
+      ),
+    text: ({ state }) => (state === 'voted' ? voted : excluded),
+  }),
+  operation({
+    name: 'access rotate-network-key',
+    access: 'local',
+    summary: 'vote to give all running members a new network key',
+    input: {
+      // The command reads the file, since the node may have another directory or user.
+      key: argument('<file>', "the new key, from 'quorate keygen --network --out FILE'", {
+        schema: text.schema,
+        parse: keyInFile,
+        piped: (piped) => networkKeyIn(piped, 'standard input'),
+      }),
+    },
+    run: (mesh, { key }) => mesh.access.rotateNetworkKey(key),
+    text({ state, nodes, missed }, reader) {
+      if (state === 'voted') return voted;
+      const names = (ids: readonly string[]): string => ids.map((id) => reader.nameOf(id)).join(', ');
+      const away = missed.length === 0 ? '' : `These were away, and must be started with it: ${names(missed)}.\n`;
+      return `Only this key admits nodes now. These have it: ${names(nodes)}.\n${away}Put it into the configuration of every node.\n`;
+    },
+  }),
 ];
+
+function keyInFile(file: string): string | undefined {
+  if (!/^[0-9a-f]{64}$/i.test(file)) return readNetworkKey(file);
+  const message = 'Give the file of the key, because other users can read arguments. Make another key for it.';
+  throw new QuorateError('INVALID_ARGUMENT', message);
+}

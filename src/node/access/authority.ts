@@ -45,7 +45,7 @@ const keyOfToken = (token: string): string => `token/${tokens.idOfToken(token)}`
 const cutOff = (): QuorateError =>
   new QuorateError('NO_QUORUM', 'This node cannot reach the validators, so it cannot check tokens. Try another node.');
 
-export class Authority implements Omit<Access, 'trust'> {
+export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetworkKey'> {
   readonly #parts: AuthorityParts;
   readonly #providers: ReadonlyMap<string, IdentityProvider>;
   readonly #ledger: Ledger;

@@ -1,8 +1,10 @@
-/** `mesh.access`. Its code is loaded when it is first used, since many nodes have no clients. */
+/** `mesh.access`. The code for tokens is loaded when it is first used, since many nodes have no clients. */
 import * as v from 'valibot';
 import type { Access, IdentityProvider } from '../../base/access/access.ts';
 import { checkCall, custom, functionOf, text } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type { Authority, AuthorityParts } from './authority.ts';
+import { type MemberParts, Members } from './members.ts';
 
 const providerArguments = v.object({
   jwks: custom((given) => {
@@ -16,14 +18,25 @@ const providerArguments = v.object({
   grant: functionOf(),
 });
 
-export function accessOver(parts: AuthorityParts): Access {
+async function noMembers(): Promise<never> {
+  throw new QuorateError(
+    'INVALID_OPTIONS',
+    "A local mesh has no other members and no network key. Use mode: 'cluster'.",
+  );
+}
+
+export function accessOver(parts: AuthorityParts & { readonly member?: MemberParts | undefined }): Access {
   const providers = new Map<string, IdentityProvider>();
   let loading: Promise<Authority> | undefined;
   const authority = (): Promise<Authority> => {
     loading ??= import('./authority.ts').then((loaded) => new loaded.Authority(parts, providers));
     return loading;
   };
+  const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
+  const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
   return {
+    exclude: members?.exclude ?? noMembers,
+    rotateNetworkKey: members?.rotateNetworkKey ?? noMembers,
     grant: async (grant) => (await authority()).grant(grant),
     verify: async (token) => (await authority()).verify(token),
     revoke: async (what) => (await authority()).revoke(what),

@@ -31,6 +31,8 @@ import { Replication } from '../../protocols/replication/replication.ts';
 import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
+import type { MemberParts } from '../access/members.ts';
+import { Gatekeeper } from '../admission/gatekeeper.ts';
 import type { Platform, PlatformReport, SharedStores } from '../assemble.ts';
 import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
@@ -65,6 +67,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly #held: HeldPart | undefined;
   readonly #store: FeedStore;
   readonly #replication: Replication;
+  readonly #gatekeeper: Gatekeeper;
   readonly #departures: Departures;
   readonly #isolation: IsolationMonitor;
   /** Resolves when this node has joined, or has found that it is alone. */
@@ -106,7 +109,18 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       held: this.#held,
       refusals: this.#refusals,
       makeRoom: () => this.#departures.makeRoom(),
+      isExcluded: (author) => this.#gatekeeper.excluded.has(author),
     });
+    const ofMembership = partOf(assembly, 'membership');
+    this.#gatekeeper = new Gatekeeper({
+      ...ofMembership,
+      network,
+      group: () => this.#coordination?.ordering.group,
+      askForGroup: (nodes) => this.#coordination.ordering.askForGroup(nodes),
+      feeds: this.#store,
+      file: host.admission,
+    });
+    lifecycle.add('admission', () => this.#gatekeeper.stop());
     this.#held?.follow(this.#store);
     this.#replication = new Replication({
       meshName: options.mesh,
@@ -127,7 +141,6 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       },
     });
     lifecycle.add('replication', () => this.#replication.stop());
-    const ofMembership = partOf(assembly, 'membership');
     const membership = makeMembership(ofMembership, {
       store: this.#store,
       network,
@@ -217,6 +230,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       },
     };
     this.#resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
+      former: this.former,
       entries,
       membership: this.membership,
       exchanged: (peer) => this.#replication.exchanged(peer),
@@ -260,7 +274,10 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       locate,
       entries: this.#stores.entries,
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
-      onKnown: () => this.#registry.verifyPending(),
+      onKnown: () => {
+        this.#registry.verifyPending();
+        this.#gatekeeper.onGroup();
+      },
     });
     return this.#coordination;
   }
@@ -292,12 +309,24 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     };
   }
 
+  get member(): MemberParts {
+    const { tools, coordination } = this.#coordination;
+    const { network } = this.#host;
+    return {
+      gatekeeper: this.#gatekeeper,
+      network,
+      membership: this.membership,
+      validators: coordination.validators,
+      tools,
+    };
+  }
+
   get libp2p(): Network['libp2p'] {
     return this.#host.network.libp2p;
   }
 
   get former(): readonly FormerFeed[] {
-    return this.#host.journal?.former ?? [];
+    return this.#host.journal?.former.filter(({ author }) => !this.#gatekeeper.excluded.has(author)) ?? [];
   }
 
   keep(): void {

@@ -2,6 +2,7 @@
 
 import { MeshResumption } from '../../agents/supervision/resumption.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { inferLastRun } from '../../migrate/last-run.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { isValidator } from '../../protocols/pbft/group.ts';
@@ -11,6 +12,7 @@ import type { Assembly } from '../parts.ts';
 import type { ClusterCoordination } from './followed-group.ts';
 
 interface MemberParts {
+  readonly former: readonly FormerFeed[];
   readonly entries: FeedEntries;
   readonly membership: MeshMembership;
   /** Resolves when an exchange of feeds with that peer has succeeded. */
@@ -22,7 +24,7 @@ interface MemberParts {
 export function resumptionOver<Custom>(
   { options, clock, lifecycle, onError }: Assembly<Custom>,
   { network, journal }: Host,
-  { entries, membership, exchanged, coordination }: MemberParts,
+  { former, entries, membership, exchanged, coordination }: MemberParts,
 ): MeshResumption | undefined {
   if (options.replicate === 'zone') return undefined;
   const listed = new Set(options.bootstrap);
@@ -31,7 +33,7 @@ export function resumptionOver<Custom>(
     entries,
     membership,
     onError,
-    former: journal?.former ?? [],
+    former,
     inferLastRun,
     isKept: journal !== undefined,
     isHybrid: options.mode === 'hybrid',

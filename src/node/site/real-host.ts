@@ -14,6 +14,7 @@ import { lookAtDisk } from '../../storage/disk-room.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
+import { openAdmissionFile } from '../files/admission-file.ts';
 import { documentsIn } from '../files/document-file.ts';
 import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
@@ -47,6 +48,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     epoch,
     network,
     files: validatorFiles(dataDir, coordination.durable),
+    admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir),
     journal: await openJournal(assembly),
     openStates: statesIn(assembly),
     openDocuments: documentsIn(dataDir, options.logger),

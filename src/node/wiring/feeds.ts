@@ -25,12 +25,13 @@ interface FeedParts {
   readonly held: HeldPart | undefined;
   readonly refusals: RefusalCounts;
   readonly makeRoom: () => boolean;
+  readonly isExcluded: (author: NodeId) => boolean;
 }
 
 export function openFeeds<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
-  { held, refusals, makeRoom }: FeedParts,
+  { held, refusals, makeRoom, isExcluded }: FeedParts,
 ): FeedStore {
   const { options, events, onError } = assembly;
   const { identity, epoch, network, verifier } = host;
@@ -39,7 +40,7 @@ export function openFeeds<Custom>(
     mesh: options.mesh,
     identity,
     epoch,
-    ...(allowed === undefined ? {} : { allowed: (author: NodeId) => allowed.has(author) }),
+    allowed: (author) => allowed?.has(author) !== false && !isExcluded(author),
     // `maxNodes` includes this node, and `maxAuthors` does not.
     limits: { maxAuthors: options.registry.maxNodes - 1 },
     holds: held && ((author, name) => held.holds(author, name)),

@@ -12,6 +12,7 @@ import {
   denied,
   type Hello,
   type HelloFrame,
+  isSameProof,
   type Refusal,
   type RefusalCode,
   type Sibling,
@@ -24,6 +25,8 @@ export interface AdmissionPort {
   denial(): string | undefined;
   /** The proof expected from a peer that has this node's network key. Default: this node has no key. */
   readonly proof?: Uint8Array | undefined;
+  /** The proofs under further keys that this node accepts during a rotation. */
+  readonly otherProofs?: readonly Uint8Array[];
   /** True if the connection itself has proved that the peer has the key. Default false. */
   readonly isKeyProved?: boolean;
   /** True if the peer has dialled. If it is denied, the refusal then waits for its first frame. Default false. */
@@ -114,8 +117,12 @@ export class Admission {
     else this.#follow(refusal);
   }
 
+  #expected(theirs: Uint8Array | undefined): Uint8Array | undefined {
+    return this.#port.otherProofs?.find((proof) => isSameProof(proof, theirs)) ?? this.#port.proof;
+  }
+
   #onProof(proof: Uint8Array | undefined): void {
-    const refusal = wrongKey(this.#port.proof, proof);
+    const refusal = wrongKey(this.#expected(proof), proof);
     if (refusal !== undefined) {
       this.refuse(refusal);
       return;
@@ -182,7 +189,13 @@ export class Admission {
   }
 
   #decide(theirs: Hello, sibling: Sibling | undefined): Decision {
-    return decide({ mine: this.#mine, theirs, proof: this.#port.proof, denial: this.#port.denial(), sibling });
+    return decide({
+      mine: this.#mine,
+      theirs,
+      proof: this.#expected(theirs.proof),
+      denial: this.#port.denial(),
+      sibling,
+    });
   }
 
   #follow(decision: Decision): void {

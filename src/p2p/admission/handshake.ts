@@ -184,12 +184,15 @@ export function wrongKey(expected: Uint8Array | undefined, theirs: Uint8Array | 
   return { type: 'refuse', code: 'WRONG_NETWORK_KEY', detail };
 }
 
+/** The detail of `NOT_ALLOWED` by which an excluded node knows what has happened. */
+export const excludedDetail = 'the validators have excluded the refused node for good';
+
 export function denied(denial: string | undefined): Refusal | undefined {
   return denial === undefined ? undefined : { type: 'refuse', code: 'NOT_ALLOWED', detail: denial };
 }
 
 /** Compares in constant time, so that an attacker cannot find the proof byte by byte. */
-function isSameProof(proof: Uint8Array, theirs: Uint8Array | undefined): boolean {
+export function isSameProof(proof: Uint8Array, theirs: Uint8Array | undefined): boolean {
   return (
     theirs !== undefined && proof.reduce((difference, byte, at) => difference | (byte ^ (theirs[at] ?? 0)), 0) === 0
   );
@@ -220,7 +223,8 @@ export const duplicate: Refusal = {
 /** Returns the error with which `connect` rejects after either side has refused the connection. */
 export function refusalError(code: RefusalCode, detail: string, by: 'us' | 'them', address: string): QuorateError {
   const refusal = by === 'us' ? `This node refused the one at ${address}` : `The node at ${address} refused this one`;
-  const message = `${refusal}: ${detail}. ${remedies[code]}`;
+  const remedy = detail === excludedDetail ? 'It can return only with a new data directory.' : remedies[code];
+  const message = `${refusal}: ${detail}. ${remedy}`;
   // `IDENTITY_IN_USE` aborts this node's start. That would be wrong if it is the peer that has two processes,
   // which can appear to be the case while the peer restarts.
   const mayPass = code === 'DUPLICATE' || (code === 'IDENTITY_IN_USE' && by === 'us');
@@ -228,7 +232,7 @@ export function refusalError(code: RefusalCode, detail: string, by: 'us' | 'them
 }
 
 const remedies: Readonly<Record<RefusalCode, string>> = {
-  WRONG_NETWORK_KEY: 'Give all nodes of a mesh the same networkKey.',
+  WRONG_NETWORK_KEY: 'Give all nodes of a mesh the same networkKey. After a rotation, that is the new one.',
   WRONG_MESH: 'Give both nodes the same mesh name, or dial an address of your own mesh.',
   WRONG_VERSION: 'Update the older of the two to a version of quorate that the other understands.',
   NOT_ALLOWED: 'Add the node id to the allow-list of the refusing node if it should be let in.',

@@ -14,6 +14,8 @@ export const maxMessageSize = 65_536;
 
 /** A cipher below libp2p's own encryption. All bytes of a connection pass through it. */
 export interface Cipher {
+  /** The network key. Undefined until the peer's first bytes have shown which one it uses. */
+  key(): string | undefined;
   decrypt(data: Uint8Array): Uint8Array;
   encrypt(data: Uint8Array): Uint8Array;
 }
@@ -86,6 +88,10 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   /** The host at the other end, or undefined for a relayed connection. */
   get remoteHost(): string | undefined {
     return this.#wire?.remoteAddress ?? tryGetNetConfig(this.remoteAddr)?.host;
+  }
+
+  get networkKey(): string | undefined {
+    return this.#cipher?.key();
   }
 
   get hasCipher(): boolean {
@@ -202,9 +208,9 @@ export function remoteHostOf({ timeline, remoteAddr }: Upgraded): string | undef
   return byTimeline.get(timeline)?.remoteHost ?? tryGetNetConfig(remoteAddr)?.host;
 }
 
-/** Returns whether the peer has proved the network key by completing its handshake through the key's cipher. */
-export function provedKeyByPnet({ timeline }: Upgraded): boolean {
-  return byTimeline.get(timeline)?.hasCipher === true;
+/** Returns the network key that the peer has proved by completing its handshake through the key's cipher. */
+export function keyProvedByPnet({ timeline }: Upgraded): string | undefined {
+  return byTimeline.get(timeline)?.networkKey;
 }
 
 /** Counts the bytes over all connections of a network, open and closed. */

@@ -21,7 +21,7 @@ import { xsalsa20 } from '@noble/ciphers/salsa.js';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
-import { GuardedConnection } from './connection.ts';
+import { type Cipher, GuardedConnection } from './connection.ts';
 import { multistreamHeader, nonceBytes, nonceMark, openingOf } from './opening.ts';
 import { checkEncryptionChoice } from './protocol-choice.ts';
 
@@ -47,8 +47,7 @@ export function keyProof(networkKey: string, from: NodeId, to: NodeId): Uint8Arr
 }
 
 /** Returns a libp2p connection protector. If the peer has a different key, it ends the connection. */
-export function protectorOf(networkKey: string): () => ConnectionProtector {
-  const key = Buffer.from(networkKey, 'hex');
+export function protectorOf(keys: () => readonly string[]): () => ConnectionProtector {
   return () => ({
     async protect(connection, options) {
       if (!(connection instanceof GuardedConnection)) throw new Error('unreachable: every transport is guarded');
@@ -61,16 +60,47 @@ export function protectorOf(networkKey: string): () => ConnectionProtector {
       stream.unwrap();
       if (connection.cipherDelayMs > 0) await pause(realClock, connection.cipherDelayMs, options?.signal);
       if (connection.status !== 'open') throw new Error('The connection closed after the nonces.');
-      connection.useCipher({
-        decrypt: checkingStart(connection, xSalsa20(connection, key, theirs.slice())),
-        encrypt: xSalsa20(connection, key, nonce),
-      });
+      const candidates = connection.direction === 'inbound' ? keys() : keys().slice(0, 1);
+      connection.useCipher(cipherOf(connection, candidates, nonce, theirs.slice()));
       return connection;
     },
   });
 }
 
 type Transform = (data: Uint8Array) => Uint8Array;
+
+/** Of several keys, it takes the one that turns the dialler's first bytes into the header. A listener speaks second. */
+function cipherOf(
+  connection: GuardedConnection,
+  keys: readonly string[],
+  ours: Uint8Array,
+  theirs: Uint8Array,
+): Cipher {
+  const stream = (key: string, nonce: Uint8Array): Transform => xSalsa20(connection, Buffer.from(key, 'hex'), nonce);
+  const under = (key = keys[0] as string): Cipher => ({
+    key: () => key,
+    decrypt: checkingStart(connection, stream(key, theirs)),
+    encrypt: stream(key, ours),
+  });
+  if (keys.length === 1) return under();
+  let chosen: Cipher | undefined;
+  let early = nothing;
+  return {
+    key: () => chosen?.key(),
+    decrypt(data) {
+      if (chosen !== undefined) return chosen.decrypt(data);
+      early = Buffer.concat([early, data]);
+      if (early.length < multistreamHeader.length) return nothing;
+      const start = early.subarray(0, multistreamHeader.length);
+      chosen = under(keys.find((key) => openingOf(stream(key, theirs)(start)) === 'header'));
+      return chosen.decrypt(early);
+    },
+    encrypt(data) {
+      if (chosen === undefined) throw new Error('unreachable: a listener only answers');
+      return chosen.encrypt(data);
+    },
+  };
+}
 
 /** Returns a function that encrypts or decrypts a byte stream. Each call continues where the previous one ended. */
 function xSalsa20(connection: GuardedConnection, key: Uint8Array, nonce: Uint8Array): Transform {

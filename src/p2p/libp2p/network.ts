@@ -6,6 +6,7 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import { denialOf } from '../admission/denial.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
@@ -25,7 +26,7 @@ import { Dialer } from './dialer.ts';
 import { Gossip } from './gossip.ts';
 import { InboundGate } from './inbound-gate.ts';
 import { modulesOf } from './modules.ts';
-import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
+import { checkNetworkKey, protectorOf } from './network-key.ts';
 import { checkMeshName, helloOf, isRelay, type Libp2pNetworkOptions } from './network-options.ts';
 import { createNode, type Node } from './node.ts';
 import { withGate } from './protocol-gate.ts';
@@ -43,12 +44,14 @@ export class Libp2pNetwork implements Network {
   readonly #sessions: Sessions;
   readonly #dialer: Dialer;
   readonly #bans: Bans;
+  readonly #excluded = new Set<NodeId>();
   readonly #gate: InboundGate;
   readonly #gossip: Gossip;
   readonly #streams: Streams;
   readonly #relays: Relays;
   readonly #connections: Connections;
   #node: Node | undefined;
+  #keys: readonly string[];
   #state: 'new' | 'started' | 'stopped' = 'new';
   #stopping: Promise<void> | undefined;
 
@@ -56,6 +59,7 @@ export class Libp2pNetwork implements Network {
     if (options.networkKey !== undefined) checkNetworkKey(options.networkKey);
     checkMeshName(options.meshName);
     this.#options = options;
+    this.#keys = options.networkKey === undefined ? [] : [options.networkKey];
     this.self = options.identity.id;
     const { clock = realClock } = options;
     this.#clock = clock;
@@ -157,7 +161,7 @@ export class Libp2pNetwork implements Network {
         onInboundFailure: (error, connection) => this.#onInboundFailure(error, connection),
       },
       relays: this.#relays,
-      protector: networkKey === undefined ? undefined : protectorOf(networkKey),
+      protector: networkKey === undefined ? undefined : protectorOf(() => this.#keys),
       isBanned: (peer) => this.#bans.has(peer.toString() as NodeId),
       meter: this.#options.meter,
     });
@@ -234,6 +238,17 @@ export class Libp2pNetwork implements Network {
     for (const session of this.#sessions.ofPeer(peer)) session.abort(`banned: ${reason}`);
   }
 
+  exclude(peer: NodeId): void {
+    this.#excluded.add(peer);
+    for (const session of this.#sessions.ofPeer(peer)) session.abort('it is excluded');
+  }
+
+  setKeys(keys: readonly string[], holders?: ReadonlySet<NodeId>): void {
+    this.#keys = keys;
+    for (const session of this.#sessions.all)
+      if (holders?.has(session.peer) === false) session.abort('the network key has changed');
+  }
+
   isConnected(peer: NodeId): boolean {
     return this.#sessions.isConnected(peer);
   }
@@ -257,9 +272,7 @@ export class Libp2pNetwork implements Network {
   #denial(peer: NodeId): string | undefined {
     if (this.#state !== 'started') return 'this node is stopping';
     if (!isNodeId(peer)) return 'its identity is not an Ed25519 key';
-    if (this.#bans.has(peer)) return 'this peer is banned here for misbehaviour';
-    const { allow } = this.#options;
-    return allow !== undefined && !allow.includes(peer) ? `${peer} is not on the allow-list` : undefined;
+    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow);
   }
 
   // Channels.
@@ -327,12 +340,12 @@ export class Libp2pNetwork implements Network {
 
   #newSessions(): Sessions {
     const events = this.#events;
-    const { maxConnections = 1_024, networkKey } = this.#options;
+    const { maxConnections = 1_024 } = this.#options;
     return new Sessions({
       self: this.self,
       clock: this.#clock,
       mine: helloOf(this.#options),
-      proof: (from, to) => (networkKey === undefined ? undefined : keyProof(networkKey, from, to)),
+      keys: () => this.#keys,
       maxPeers: maxConnections,
       isUsed: (session) => this.#streams.isUsed(session) || this.#connections.isUsed(session),
       denial: (peer) => this.#denial(peer),

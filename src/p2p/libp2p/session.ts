@@ -21,10 +21,11 @@ import {
 } from '../admission/handshake.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
-import { provedKeyByPnet } from './connection.ts';
+import { keyProvedByPnet } from './connection.ts';
 import { checkRelease } from './earlier-releases.ts';
 import { FrameMemory } from './frame-memory.ts';
 import { MuxerViolation } from './muxer.ts';
+import { keyProof } from './network-key.ts';
 import { gateOf, type ProtocolGate } from './protocol-gate.ts';
 
 /** How long both hellos and decisions may take. Generous: a hundred nodes may be starting on this machine. */
@@ -44,8 +45,8 @@ export type SessionOutcome =
 export interface SessionPort {
   readonly clock: Clock;
   readonly mine: Hello;
-  /** Returns the network key proof from one node to another, or undefined if this node has no key. */
-  proof(from: NodeId, to: NodeId): Uint8Array | undefined;
+  /** As in `Network.setKeys`. Empty if this node has no key. */
+  keys(): readonly string[];
   denial(peer: NodeId): string | undefined;
   readonly self: NodeId;
   /** Returns the rate limit for streams that the peer opens. */
@@ -253,10 +254,15 @@ export class Session {
 
   #newAdmission(): Admission {
     const { mine, self } = this.#port;
-    const proof = this.#port.proof(self, this.peer);
-    return new Admission(proof === undefined ? mine : { ...mine, proof }, {
-      proof: this.#port.proof(this.peer, self),
-      isKeyProved: provedKeyByPnet(this.connection),
+    const keys = this.#port.keys();
+    // A key that was retired during the handshake proves nothing.
+    const proved = keys.find((key) => key === keyProvedByPnet(this.connection));
+    const own = proved ?? keys[0];
+    const [proof, ...otherProofs] = keys.map((key) => keyProof(key, this.peer, self));
+    return new Admission(own === undefined ? mine : { ...mine, proof: keyProof(own, self, this.peer) }, {
+      proof,
+      otherProofs,
+      isKeyProved: proved !== undefined,
       isInbound: !this.outbound,
       send: (frame) => this.#send(frame),
       denial: () => this.#port.denial(this.peer),

@@ -7,6 +7,7 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { seededRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
+import { denialOf } from '../admission/denial.ts';
 import { type Hello, refusalError, wireVersions } from '../admission/handshake.ts';
 import { Bans } from '../limits/reputation.ts';
 import {
@@ -82,12 +83,15 @@ export class SimulatedNetwork implements Network {
   /** Connections of this side, admitted or not. */
   readonly #endpoints = new Set<Endpoint>();
   readonly #bans: Bans;
+  readonly #excluded = new Set<NodeId>();
   readonly #flood: Flood;
+  #keys: readonly string[];
   #state: 'new' | 'started' | 'stopped' = 'new';
 
   constructor(world: World, identity: Identity, host: string, options: SimulatedNetworkOptions) {
     this.#world = world;
     this.#options = options;
+    this.#keys = options.networkKey === undefined ? [] : [options.networkKey];
     this.self = identity.id;
     this.host = host;
     this.rng = options.rng ?? seededRng(world.seed);
@@ -202,7 +206,8 @@ export class SimulatedNetwork implements Network {
     expected: NodeId | undefined,
     address: string,
   ): QuorateError | undefined {
-    if (target.#options.networkKey !== this.#options.networkKey) {
+    const [key] = this.#keys;
+    if (key === undefined ? target.#keys.length > 0 : !target.#keys.includes(key)) {
       return new QuorateError('WRONG_NETWORK_KEY', `The node at ${address} has another network key.`, { address });
     }
     if (target.self === this.self) {
@@ -265,9 +270,7 @@ export class SimulatedNetwork implements Network {
 
   #denial(peer: NodeId): string | undefined {
     if (!this.listening) return 'this node is stopping';
-    if (this.#bans.has(peer)) return 'this peer is banned here for misbehaviour';
-    const { allow } = this.#options;
-    return allow !== undefined && !allow.includes(peer) ? `${peer} is not on the allow-list` : undefined;
+    return denialOf(peer, this.#excluded, this.#bans, this.#options.allow);
   }
 
   #refused(peer: NodeId | undefined, reason: string): void {
@@ -292,6 +295,16 @@ export class SimulatedNetwork implements Network {
     this.#bans.add(peer, forMs);
     this.#refused(peer, `banned: ${reason}`);
     for (const endpoint of this.#endpointsOf(peer)) this.#closeConnection(endpoint);
+  }
+
+  exclude(peer: NodeId): void {
+    this.#excluded.add(peer);
+    for (const endpoint of [...this.#endpoints]) if (endpoint.peer === peer) this.#reset(endpoint);
+  }
+
+  setKeys(keys: readonly string[], holders?: ReadonlySet<NodeId>): void {
+    this.#keys = keys;
+    for (const endpoint of [...this.#endpoints]) if (holders?.has(endpoint.peer) === false) this.#reset(endpoint);
   }
 
   isConnected(peer: NodeId): boolean {

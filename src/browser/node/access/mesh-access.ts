@@ -12,5 +12,7 @@ export const accessOver = (): Access => ({
   verify: refuse,
   revoke: refuse,
   rotateSigningKey: refuse,
+  exclude: refuse,
+  rotateNetworkKey: refuse,
   trust,
 });

@@ -234,6 +234,11 @@ export class GroupOrdering implements Ordering {
     return this.#session?.client.group;
   }
 
+  /** Asks these nodes for the proof of later validators. */
+  askForGroup(nodes: readonly NodeId[]): void {
+    this.#finder.ask(nodes);
+  }
+
   /** Returns the validators of an epoch, if this node has a proof of it. */
   groupAt(epoch: number): Group | undefined {
     return this.#session?.client.groupAt(epoch);
