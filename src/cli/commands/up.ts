@@ -123,7 +123,7 @@ async function sitesOf(
     sites.push(await page.dashboard(dashboard, mesh, { started: given({ bootstrap }), mayChange: dashboardChanges }));
   }
   if (options.http !== undefined) {
-    const { apiSite } = await import('../../integrations/http/site.ts');
+    const { apiSite } = await import('../../integrations/clients/site.ts');
     const { httpTokenFile: tokenFile, httpAdmin: admin, httpOrigins: origins } = options;
     const onError = ({ message }: Error): void => logger.warn(message, { part: 'http' });
     sites.push(

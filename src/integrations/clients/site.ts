@@ -1,4 +1,4 @@
-/** The HTTP API of `quorate up --http`, and its token. The token is never an argument, and never printed. */
+/** The API and gateway of `quorate up --http`, and their token. The token is never an argument, and never printed. */
 
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
-import { serveClients } from '../clients/gateway.ts';
+import { httpHandler } from '../http/handler.ts';
+import type { HttpOptions } from '../http/options.ts';
 import type { ListenAddress, Site } from '../web/sites.ts';
-import { httpHandler } from './handler.ts';
-import type { HttpOptions } from './options.ts';
+import { serveClients } from './gateway.ts';
 
 const variable = 'QUORATE_HTTP_TOKEN';
 /** Twice the requests that may be in progress, so that those beyond get their 429. */
