@@ -83,7 +83,9 @@ describe.each(Object.entries(transports))('over %s', async (_, transport) => {
   });
 
   it.each(granted)("%s is allowed on Ada's own things, and with no other grant", async (route, declared) => {
-    const nobody = full.served.as(await full.mesh.access.grant({ subject: 'eve', limits: { requestsPerSecond: 1e6 } }));
+    const nobody = full.served.as(await full.mesh.access.grant({ subject: route, limits: { requestsPerSecond: 1e6 } }));
+    // So that its watch has a first item.
+    await full.mesh.coordination.map(full.own.name).set('k', 'hers');
     const statuses: number[] = [];
     for (const input of inputsFor(route, declared, full.own)) {
       expect([400, 403]).toContain((await nobody(route, input)).status);

@@ -1,5 +1,9 @@
 /** One request with a token, over each transport of the operations. Of a stream, only the first item is read. */
-import { httpHandler } from '../../src/http.ts';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { WebSocket } from 'ws';
+import { httpHandler, serveClients } from '../../src/http.ts';
 import type { Mesh } from '../../src/index.ts';
 import { type Json, token as ownToken } from '../integrations/http/api.ts';
 
@@ -28,4 +32,30 @@ const http: Transport = async (mesh) => {
   };
 };
 
-export const transports = { HTTP: http };
+const webSocket: Transport = async (mesh) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  const gateway = serveClients(mesh, { server, token: ownToken, admin: true });
+  await once(server, 'listening');
+  const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/v1/ws`;
+  return {
+    as(token) {
+      const ws = new WebSocket(url, { headers: { authorization: `Bearer ${token}` } });
+      ws.on('message', (data) => ws.emit(`frame ${JSON.parse(`${data}`).id}`, JSON.parse(`${data}`)));
+      const greeting = once(ws, 'frame undefined');
+      let count = 0;
+      return async (op, args, key) => {
+        let [frame] = await greeting;
+        if (frame.type === 'ready') {
+          const id = ++count;
+          ws.send(JSON.stringify({ type: 'request', id, op, args, key }));
+          [frame] = await once(ws, `frame ${id}`);
+          if (frame.type === 'item') ws.send(JSON.stringify({ type: 'cancel', id }));
+        }
+        return { status: frame.error?.status ?? 200, body: frame.error ?? frame.value };
+      };
+    },
+    stop: () => gateway.close().then(() => server.close()),
+  };
+};
+
+export const transports = { HTTP: http, WebSocket: webSocket };
