@@ -31,10 +31,12 @@ export function needs<Of extends Resource, Field extends string = never>(
   part?: Field,
 ): { needs(input: Naming<Field>): readonly [Need, ...Need[]] } {
   return {
-    needs: (input) =>
-      listOf(field && input[field]).flatMap((name) =>
-        listOf(part && input[part]).map((one) => ({ verb, resource, name, part: one })),
-      ) as unknown as [Need],
+    needs(input) {
+      const all: object[] = [];
+      for (const name of listOf(field && input[field]))
+        for (const one of listOf(part && input[part])) all.push({ verb, resource, name, part: one });
+      return all as [Need];
+    },
   };
 }
 

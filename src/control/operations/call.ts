@@ -113,7 +113,8 @@ export const calls: readonly Operation[] = [
     },
     async run(mesh, { key, again, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
-      const options = key === undefined ? plain : { ...plain, idempotencyKey: callKeyOf(plain.subject, key) };
+      const isKeyed = key !== undefined && asked.agent?.includes('/') !== false;
+      const options = isKeyed ? { ...plain, idempotencyKey: callKeyOf(plain.subject, key) } : plain;
       const ofKind = messagingOf(mesh, asked);
       return {
         result: await (again

@@ -18,6 +18,7 @@ export function scoped<Of extends Fields, Answer>(declared: Operation<Of, Answer
       const { scope: wanted, ...input } = given as Scoped;
       return declared.run(wanted === 'zone' ? inZone(mesh) : mesh, input as unknown as Input<Of>, {
         ...context,
+        facts: context.facts,
         scope: wanted,
       });
     },

@@ -4,7 +4,7 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { writeValue } from '../../control/json-form.ts';
-import type { Fields, Input, Operation } from '../../control/operation.ts';
+import type { Fields, Input, Operation, OperationContext } from '../../control/operation.ts';
 import type { Mesh, Principal } from '../../index.ts';
 import { IdempotencyKeys, type KeySettings } from './idempotency.ts';
 import { type Problem, problemForClients, problemOf } from './problems.ts';
@@ -26,12 +26,34 @@ export const problemFor = (client: Principal | undefined, operation: Operation |
 
 const jsonOf = (answer: unknown): string | undefined => (answer === undefined ? undefined : writeValue(answer));
 
+/** A class, because an object with a getter of its own is slow to make. */
+class Context implements OperationContext {
+  readonly signal: AbortSignal;
+  readonly client: Principal | undefined;
+  readonly #gather: () => Facts;
+
+  constructor(signal: AbortSignal, client: Principal | undefined, gather: () => Facts) {
+    this.signal = signal;
+    this.client = client;
+    this.#gather = gather;
+  }
+
+  get facts(): Facts {
+    return this.#gather();
+  }
+}
+
 export class Runner {
   readonly #mesh: Mesh;
   readonly #settings: KeySettings;
   /** By whether they are kept in the zone, where a hybrid node has them without its link. */
   readonly #keys = new Map<boolean, IdempotencyKeys>();
   #facts: Facts | undefined;
+  /** Gathering begins with the first operation that asks, as most handlers never need it. */
+  readonly #gather = (): Facts => {
+    this.#facts ??= gatherFacts(this.#mesh, {});
+    return this.#facts;
+  };
 
   constructor(mesh: Mesh, settings: KeySettings) {
     this.#mesh = mesh;
@@ -59,18 +81,7 @@ export class Runner {
     client: Principal | undefined,
   ): ReturnType<Operation['run']> {
     signal.throwIfAborted();
-    const facts = (): Facts => {
-      this.#facts ??= gatherFacts(this.#mesh, {});
-      return this.#facts;
-    };
-    // Gathering begins with the first operation that asks, as most handlers never need it.
-    return operation.run(this.#mesh, input, {
-      signal,
-      client,
-      get facts() {
-        return facts();
-      },
-    });
+    return operation.run(this.#mesh, input, new Context(signal, client, this.#gather));
   }
 
   async *#run(operation: Operation, input: Input<Fields>, signal: AbortSignal, client: Principal | undefined): Replies {
