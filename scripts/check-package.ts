@@ -376,6 +376,18 @@ step('no framework is installed, and an entry point that needs one names it', ()
   }
 });
 
+step("with React alone, quorate/react is bundled for a page, has types, and begins with 'use client'", () => {
+  const packages = (['react', '@types/react'] as const).map((name) => `${name}@${manifest.devDependencies[name]}`);
+  run('npm', ['install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', ...packages], folder);
+  const entry = join(folder, 'hooks.ts');
+  writeFileSync(entry, "export * from 'quorate/react';\n");
+  buildSync({ entryPoints: [entry], bundle: true, format: 'esm', write: false });
+  const settings = ['--strict', '--skipLibCheck', 'false', '--types', '', '--lib', 'es2024,esnext.disposable,dom'];
+  compileOurs(['--noEmit', '--module', 'esnext', '--moduleResolution', 'bundler', ...settings, entry]);
+  if (!readFileSync(join(installed, 'dist/react.js'), 'utf8').startsWith('"use client"'))
+    throw new Error('The build has dropped the directive.');
+});
+
 step('with the frameworks, these entry points can be imported and required, and have types', () => {
   const tested: Readonly<Record<string, string>> = manifest.devDependencies;
   const packages = frameworks.map((name) => `${name}@${tested[name]}`);

@@ -26,7 +26,7 @@ try {
     const dependencies = { ...Object.fromEntries(lowest), '@opentelemetry/api': '1' };
     const peers = Object.entries(manifest.peerDependencies).filter(([name]) => name in manifest.peerDependenciesMeta);
     const frameworks = Object.fromEntries(peers.map(([name, range]) => [name, boundsOf(range).lowest]));
-    const devDependencies = { ...manifest.devDependencies, ...frameworks };
+    const devDependencies = { ...manifest.devDependencies, ...frameworks, 'react-dom': frameworks['react'] };
     // Other packages of the tests would bring newer copies of their own.
     const overrides = { ...manifest.overrides, ...Object.fromEntries(peers.map(([name]) => [name, `$${name}`])) };
     const pinned = { ...manifest, dependencies, devDependencies, overrides };
