@@ -75,6 +75,11 @@ describe.each(Object.entries(transports))('over %s', async (_, transport) => {
     expect(await stateOfOthers()).toEqual(before);
   });
 
+  it('Bob lists his runs of a shared workflow, however many newer ones others have', async () => {
+    const { body } = await (await full.as('bob'))('workflows/list', { workflow: 'shared', limit: 1 });
+    expect(body).toMatchObject([{ id: full.things[0]?.runs[1] }]);
+  });
+
   it('an approval records the subject, whatever the client says', async () => {
     for (const id of full.own.runs) {
       await full.ada('workflows/approve', { id, name: 'go', by: 'bob' });

@@ -39,6 +39,7 @@ const startArguments = v.object({
 const listArguments = v.object({
   workflow: v.optional(givenName),
   agent: v.optional(givenName),
+  subject: v.optional(givenName),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),

@@ -59,6 +59,7 @@ export class RunReader {
   async list({
     workflow,
     agent,
+    subject,
     open,
     state,
     limit,
@@ -69,6 +70,7 @@ export class RunReader {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
       ...(agent !== undefined && { agent }),
+      ...(subject !== undefined && { subject }),
       ...(open !== undefined && { open }),
       details: true,
       state,

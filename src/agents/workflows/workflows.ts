@@ -113,6 +113,8 @@ export interface ListRunsOptions extends WaitLimits {
   readonly workflow?: string | undefined;
   /** Lists only the calls of this agent's durable methods. */
   readonly agent?: string | undefined;
+  /** Lists only the workflows that were started with this `subject`, without their children. */
+  readonly subject?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
   /** Lists only the runs in this state. It is fast for `waiting`, `paused` and `stuck`, however many others there are. */

@@ -11,11 +11,24 @@ const hidden = ['reason', 'defined', 'parent', 'rerunOf', 'rerunAs'];
 
 export const onRun = (verb: Verbs['runs']) => ({ ...needs(verb, 'runs', 'id'), hidden });
 
+interface Listing {
+  readonly agent?: string;
+  readonly workflow?: string;
+  readonly subject?: string;
+}
+
+const readingAll: Need = { verb: 'read', resource: 'runs', name: allNames };
+
+/** A client lists the calls of an agent, or its own runs. */
 export const listingRuns = {
   hidden,
-  needs: ({ agent }: { readonly agent?: string }): [Need] => [
-    { verb: 'read', resource: agent ? 'agents' : 'runs', name: agent ?? allNames },
-  ],
+  confine<Input extends Listing>(input: Input, client: Principal): Input {
+    return input.agent || client.may(readingAll) ? input : { ...input, subject: client.subject };
+  },
+  needs({ agent, workflow, subject }: Listing): [Need] {
+    if (agent) return [{ verb: 'read', resource: 'agents', name: agent }];
+    return [subject === undefined ? readingAll : { verb: 'read', resource: 'workflows', name: workflow }];
+  },
 };
 
 export const startingRun = {

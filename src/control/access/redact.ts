@@ -9,6 +9,7 @@ import { type ErrorCode, isQuorateError, QuorateError } from '../../base/errors.
 const ofTheRequest: ReadonlySet<string> = new Set([
   ...['INVALID_ARGUMENT', 'INVALID_CRITERIA', 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'OUT_OF_RANGE', 'GRANT_LOST'],
   ...['not-granted', 'token', 'expired', 'revoked', 'client-limit', 'no-such-method', 'invalid-message', 'ended'],
+  'streamed-reply',
 ]);
 const keptData = ['reason', 'retryAfterMs', 'afterMs', 'state', 'version'];
 const ofApplication: ReadonlySet<ErrorCode> = new Set(['HANDLER_FAILED', 'WORKFLOW_FAILED']);

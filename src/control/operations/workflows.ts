@@ -62,7 +62,11 @@ export const workflows: readonly Operation[] = [
       limit: option('--limit <n>', 'maximum number of runs (default 100)', wholeFrom(1)),
       timeoutMs,
     },
-    run: (mesh, options, { signal }) => mesh.workflows.list({ ...options, signal }),
+    async run(mesh, options, { signal, client }) {
+      const runs = await mesh.workflows.list({ ...options, signal });
+      // Its grant may lack some of a subject's own runs.
+      return runs.filter(({ id: name }) => client?.may({ verb: 'read', resource: 'runs', name }) ?? true);
+    },
     text(runs, { nameOf }) {
       if (runs.length === 0) return `${paint.dim('There are no runs of workflows.')}\n`;
       const rows = runs.map((run) => [

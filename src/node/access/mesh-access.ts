@@ -1,7 +1,7 @@
 /** `mesh.access`. The code for tokens is loaded when it is first used, since many nodes have no clients. */
 import * as v from 'valibot';
 import type { Access, IdentityProvider } from '../../base/access/access.ts';
-import { checkCall, custom, functionOf, text } from '../../base/checks/arguments.ts';
+import { checkCall, custom, functionOf, invalid, text } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Authority, AuthorityParts } from './authority.ts';
 import { type MemberParts, Members } from './members.ts';
@@ -37,7 +37,11 @@ export function accessOver(parts: AuthorityParts & { readonly member?: MemberPar
   return {
     exclude: members?.exclude ?? noMembers,
     rotateNetworkKey: members?.rotateNetworkKey ?? noMembers,
-    grant: async (grant) => (await authority()).grant(grant),
+    async grant(grant, ...more: unknown[]) {
+      if (typeof more[0] === 'object')
+        throw invalid('grant takes one argument', { expiresInMs: 'belongs in the grant' });
+      return (await authority()).grant(grant);
+    },
     verify: async (token) => (await authority()).verify(token),
     revoke: async (what) => (await authority()).revoke(what),
     rotateSigningKey: async (options) => (await authority()).rotateSigningKey(options),

@@ -204,6 +204,7 @@ export const journalQueries = v.variant('kind', [
     kind: v.literal('journal.list'),
     workflow: v.optional(name),
     agent: v.optional(name),
+    subject: v.optional(name),
     open: v.optional(v.boolean()),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),

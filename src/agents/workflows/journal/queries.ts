@@ -19,8 +19,21 @@ import {
 import { entryAt, isResult, isShort } from './entries.ts';
 import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
-import { agentOf, findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
-import { byWorkflow, entries, halted, offers, open, owned, part, queued, results, runRows, waits } from './tables.ts';
+import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './run.ts';
+import {
+  bySubject,
+  byWorkflow,
+  entries,
+  halted,
+  offers,
+  open,
+  owned,
+  part,
+  queued,
+  results,
+  runRows,
+  waits,
+} from './tables.ts';
 import { readWorker } from './workers.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
@@ -152,8 +165,12 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   return { runs, next: undefined };
 }
 
-const matches = (run: Run, { open: isOpen, state, workflow = run.workflow, agent = run.agent }: Listing): boolean =>
+const matches = (
+  run: Run,
+  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject }: Listing,
+): boolean =>
   agent === run.agent &&
+  (subject === undefined || subject === subjectOf(run)) &&
   !run.isForgotten &&
   workflow === run.workflow &&
   isOpen !== (run.ended !== undefined) &&
@@ -166,8 +183,12 @@ const runsOf = (rows: RowReader, agent: string, { open: isOpen, after = Number.M
 
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
-  const { workflow, state, after = Number.MAX_SAFE_INTEGER } = query;
-  if (isHalted(state)) {
+  const { workflow, state, subject, after = Number.MAX_SAFE_INTEGER } = query;
+  if (subject !== undefined) {
+    for (const [[, number]] of rows.range(bySubject, [subject], { after: [subject, after], reverse: true })) {
+      yield [number, readRun(rows, number)];
+    }
+  } else if (isHalted(state)) {
     for (const [[, number], its] of rows.range(halted, [state], { after: [state, after], reverse: true })) {
       yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
     }

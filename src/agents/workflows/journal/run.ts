@@ -238,3 +238,7 @@ export const ownerKeyOf = ({ owner, agent }: Run): string => (agent === undefine
 
 /** Returns the agent to which a run belongs, as its call or as a descendant of one. */
 export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAgent;
+
+/** Returns the subject that has started a workflow itself, and not as a child or a durable call. */
+export const subjectOf = (run: Run): string | undefined =>
+  (run.agent ?? run.parent) === undefined ? run.subject : undefined;

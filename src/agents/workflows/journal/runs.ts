@@ -4,8 +4,8 @@ import type { Value } from '../../../base/value.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
 import { runsOfAgent } from '../../states/holds.ts';
 import { levelOfRun } from './large-runs.ts';
-import { agentOf, isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
-import { byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
+import { agentOf, isHalted, ownerKeyOf, packRun, payerOf, type Run, stateOf, subjectOf, unpackRun } from './run.ts';
+import { bySubject, byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
 
 /** The indexes in which a head appears. */
 interface IndexKeys {
@@ -90,14 +90,15 @@ export class Runs {
     }
   }
 
-  #indexByAgent(run: Run, before: IndexKeys, now: IndexKeys): void {
-    for (const [index, has, agent] of [
+  #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
+    for (const [index, has, owner] of [
       [runsOfAgent, 'isKnown', agentOf(run)],
       [queued, 'isOpen', run.agent],
+      [bySubject, 'isKnown', subjectOf(run)],
     ] as const) {
-      if (agent === undefined) continue;
-      if (now[has] && !before[has]) this.#rows.put(index, [agent, run.number], true, payerOf(run));
-      else if (before[has] && !now[has]) this.#rows.delete(index, [agent, run.number]);
+      if (owner === undefined) continue;
+      if (now[has] && !before[has]) this.#rows.put(index, [owner, run.number], true, payerOf(run));
+      else if (before[has] && !now[has]) this.#rows.delete(index, [owner, run.number]);
     }
   }
 
@@ -114,7 +115,7 @@ export class Runs {
     }
     if (now.isOpen && !before.isOpen) rows.put(open, [number], workflow, payer);
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
-    if (agentOf(run) !== undefined) this.#indexByAgent(run, before, now);
+    if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

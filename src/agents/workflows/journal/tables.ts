@@ -83,6 +83,8 @@ export const usedIds = table<[block: number], readonly number[]>('journal.used')
 
 export const numbers = table<[id: string], number>('journal.id');
 export const byWorkflow = table<[workflow: string, run: number]>('journal.workflow');
+/** See `subjectOf`. */
+export const bySubject = table<[subject: string, run: number]>('journal.subject');
 /** The value is the workflow. */
 export const open = table<[run: number], string>('journal.open');
 /** See `isHalted`. The value is the workflow. */
