@@ -12,7 +12,8 @@ const passing: readonly unknown[] = [
 ];
 
 function mayPass(error: unknown): boolean {
-  if (!isQuorateError(error) || ['closed', 'no-such-method'].includes(error.data['reason'] as string)) return false;
+  if (!isQuorateError(error) || ['closed', 'no-such-method', 'abandoned'].includes(error.data['reason'] as string))
+    return false;
   return passing.includes(error.code === 'HANDLER_FAILED' ? error.data['code'] : error.code);
 }
 

@@ -17,8 +17,9 @@ import {
   type WorkflowRun,
 } from '../../index.ts';
 import type { ChatStreams, ChatStreamsOptions } from './chats.ts';
+import { incomplete, rewritten } from './reading.ts';
 import { ReplayedAnswer } from './replayed-answer.ts';
-import { incomplete, responseOf, rewritten } from './responses.ts';
+import { responseOf } from './responses.ts';
 
 const prefix = 'chats/';
 const dayMs = 86_400_000;

@@ -1,31 +1,9 @@
 /** What the responses of all chats share. */
 import { createUIMessageStreamResponse, type UIMessageChunk } from 'ai';
+import { readableOf, type Source } from './reading.ts';
 
 /** Proxies close a connection that is silent for longer, as during a slow tool or a takeover. */
 export const keepAliveMs = 15_000;
-/** The cause stays on the server: it may hold what users must not see. */
-export const incomplete = { type: 'error', errorText: 'The answer is incomplete. Please ask again.' } as const;
-export const rewritten = { type: 'error', errorText: 'The answer was begun again. Please reload the page.' } as const;
-
-/** `left` aborts when the reader has gone, which a generator that waits would not notice. */
-type Source<T> = (left: AbortSignal) => AsyncGenerator<T, void>;
-
-export function readableOf<T>(source: Source<T>): ReadableStream<T> {
-  const left = new AbortController();
-  const items = source(left.signal);
-  return new ReadableStream<T>({
-    async pull(controller) {
-      const { done, value } = await items.next();
-      if (left.signal.aborted) return;
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    async cancel() {
-      left.abort();
-      await items.return();
-    },
-  });
-}
 
 export const responseOf = (source: Source<UIMessageChunk>): Response =>
   createUIMessageStreamResponse({ stream: readableOf(source), keepAliveMs });

@@ -240,6 +240,16 @@ describe('a turn of a chatAgent', () => {
     expect(t.world.booked).toHaveLength(1);
   });
 
+  it('is resumed and stopped although its host has just crashed', async () => {
+    await using t = await setUp(4);
+    const { sent } = await t.begin('use hang', '[input-available]');
+    const chats = t.chats();
+    t.sim.crash(t.sim.nodes[t.world.host]!);
+    const [resumed] = await Promise.all([t.request('GET'), chats.stop('ada'), sent]);
+    expect(await resumed.text()).toContain('"interrupted"');
+    expect(shown(await chats.messages('ada'))).toEqual(['use hang', 'Wait.[output-error]']);
+  });
+
   it('doubles no text when the model’s stream breaks off', async () => {
     await using t = await setUp();
     t.world.breaks = 1;

@@ -12,9 +12,8 @@ import { type Flow, isQuorateError, QuorateError } from '../../../index.ts';
 import { durableTurn } from '../durable.ts';
 import { statusOf } from '../provider-errors.ts';
 import { append, blockEnds, callEnds, messageAfter } from './chunks.ts';
-import { isEnding } from './live.ts';
+import { type Ending, isEnding } from './following.ts';
 import { isStop, stoppedText } from './stopping.ts';
-import type { Ending } from './turns.ts';
 import type { ChatSettings } from './types.ts';
 
 const defaultSteps = 20;

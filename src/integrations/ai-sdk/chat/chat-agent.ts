@@ -1,21 +1,20 @@
 /** Defines the agents of chats, and serves them to pages from any process. */
+import { randomUUID } from 'node:crypto';
 import { type ToolSet, UI_MESSAGE_STREAM_HEADERS, type UIMessage } from 'ai';
 import * as v from 'valibot';
-import { ignoring, warnUnless } from '../../../base/catching.ts';
+import { warnUnless } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, wholeFrom } from '../../../base/checks/arguments.ts';
-import { type AgentContext, isQuorateError, type Mesh, type WorkflowRun } from '../../../index.ts';
-import { readableOf, responseOf } from '../responses.ts';
-import { chunksOf } from './chunks.ts';
-import { type ChatState, conversation, type SettingsOf, textArgument } from './conversation.ts';
-import { answerName, changesIn, changesName, follow } from './live.ts';
+import { type AgentContext, isQuorateError, type Mesh } from '../../../index.ts';
+import { readableOf } from '../reading.ts';
+import { responseOf } from '../responses.ts';
+import { type ChatState, checkedKey, conversation, type SettingsOf, textArgument } from './conversation.ts';
+import { changesName, type Ending, follow, type LatestAnswer, type OpenAnswer } from './following.ts';
+import { changesIn } from './live.ts';
+import { all, messagesArguments, pageMethods, startTurn } from './page-methods.ts';
 import { refusal, turnIn } from './requests.ts';
-import { type Ending, idFrom, serverTurn, type Turn } from './turns.ts';
 import type { ChatAgent, ChatAgentOptions, ChatContext, ChatSettings } from './types.ts';
 
-const all = 2 ** 32;
 const mebibyte = 1024 * 1024;
-/** A stop is repeated each second, since a new host knows nothing of it. After so many, the runs are cancelled. */
-const maxStops = 10;
 
 const ofKind = v.optional(v.unknown());
 const chatArguments = v.object({
@@ -27,7 +26,6 @@ const chatArguments = v.object({
   placement: ofKind,
   requires: ofKind,
 });
-const messagesArguments = v.object({ last: v.optional(wholeFrom(1, all), all) });
 const requestArgument = v.object({
   request: v.custom(
     (given) => typeof (given as Request | undefined)?.headers?.get === 'function',
@@ -54,49 +52,31 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
   const { promptTurns: _turns, maxMessageBytes: _bytes, idleMs = 60_000, ...kindOptions } = options;
   const agents = mesh.agents.define(
     kind,
-    (context: AgentContext<ChatState>) => conversation(context, settings as unknown as SettingsOf, promptTurns),
+    (context: AgentContext<ChatState>) => {
+      const chat = conversation(context, settings as unknown as SettingsOf, promptTurns);
+      return { turn: chat.turn, send: chat.send, ...pageMethods(mesh, context, chat, maxMessageBytes) };
+    },
     { ...kindOptions, idleMs, initialState: {} },
   );
   type Chat = ReturnType<typeof agents.get>;
 
-  /** Oldest first. */
-  async function openRuns(chat: Chat): Promise<WorkflowRun<Ending>[]> {
-    const open = await mesh.workflows.list({ agent: chat.id, open: true });
-    return open.map(({ id }) => mesh.workflows.get<Ending>(id)).reverse();
-  }
-
-  async function messages(chat: Chat, last: number): Promise<UIMessage[]> {
-    // The runs are read first, so that a turn which ends meanwhile is in the history.
-    const open = (await Promise.all((await openRuns(chat)).map(turnsOf))).flat();
-    return (await chat.messages({ last, open })) as UIMessage[];
-  }
+  const messages = async (chat: Chat, last: number) => (await chat.view({ last })).messages as UIMessage[];
 
   async function stop(chat: Chat): Promise<void> {
-    const runs = await openRuns(chat);
-    const latest = runs.at(-1);
-    if (latest === undefined) return;
-    for (let stops = 0; stops < maxStops; stops++) {
-      await chat.stop(runs.map(({ id }) => id));
-      const [end] = await Promise.allSettled([latest.result({ timeoutMs: 1_000 })]);
-      if (end.status === 'fulfilled') return;
-      if (!isQuorateError(end.reason, 'TIMED_OUT')) break;
-    }
-    // A run that is stuck or paused would hold up its chat for ever.
-    await Promise.all(runs.map((run) => run.cancel().catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'))));
+    const [latest] = await mesh.workflows.list({ agent: chat.id, open: true });
+    // With a key, the call is sent again if the host dies.
+    if (latest !== undefined) await chat.halt({ run: latest.id }, { idempotencyKey: randomUUID() });
   }
 
-  const answerOf = (chat: Chat, run: WorkflowRun<Ending>, isResumed: boolean): Response =>
-    responseOf((left) => follow(run, mesh.streams.get(`${chat.id}/${answerName(run.id)}`), isResumed, left));
+  const answerOf = ({ run, stream }: OpenAnswer, isResumed: boolean): Response =>
+    responseOf((left) => follow(mesh.workflows.get<Ending>(run), mesh.streams.get(stream), isResumed, left));
 
   async function resume(chat: Chat): Promise<Response> {
-    const [run] = await openRuns(chat);
-    if (run !== undefined) return answerOf(chat, run, true);
-    // The turn may have ended since the page read the history, or while it was offline.
-    const latest = await chat.latest();
-    if (latest === undefined) return new Response(null, { status: 204 });
+    const answer = (await chat.view({ last: 1 }, { idempotencyKey: randomUUID() })).answer as LatestAnswer;
+    if (answer === null) return new Response(null, { status: 204 });
+    if ('run' in answer) return answerOf(answer, true);
     return responseOf(async function* () {
-      yield { type: 'start', messageId: latest.message.id };
-      yield* [...chunksOf(latest.message), latest.ending];
+      yield* answer;
     });
   }
 
@@ -118,7 +98,7 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
       case 'POST': {
         const turn = await turnIn(request, maxMessageBytes);
         if (turn instanceof Response) return turn;
-        return answerOf(chat, await chat.turn.start(turn, { idempotencyKey: turn.id }), false);
+        return answerOf(await startTurn(chat, turn), false);
       }
       case 'DELETE':
         await stop(chat);
@@ -143,15 +123,12 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
       return response;
     },
     messages: async (key, given) => messages(agents.get(key), checkCall('messages', messagesArguments, given).last),
-    send: async (key, text, given) => agents.get(key).send.start(checked(textArgument, { text }).text, given),
+    send: async (key, text, given) =>
+      agents.get(key).send.start(checked(textArgument, { text }).text, {
+        ...given,
+        idempotencyKey: checkedKey(given?.idempotencyKey ?? randomUUID()),
+      }),
     stop: async (key) => stop(agents.get(key)),
     [Symbol.asyncDispose]: async () => agents[Symbol.asyncDispose](),
   };
-}
-
-/** Returns the turn of a run, or none if the run is gone or its input is too large to be shown. */
-async function turnsOf(run: WorkflowRun<Ending>): Promise<Turn[]> {
-  const input: unknown = (await run.history({ first: 1 }).catch(ignoring('NOT_FOUND')))?.[0]?.value;
-  if (typeof input === 'string') return [serverTurn(idFrom(run.id), input)];
-  return input === undefined ? [] : [input as Turn];
 }

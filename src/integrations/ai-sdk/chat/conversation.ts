@@ -3,11 +3,12 @@ import type { UIMessage } from 'ai';
 import * as v from 'valibot';
 import { ignoring, whenSettled } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
-import { type AgentContext, durable, type Flow } from '../../../index.ts';
+import { type AgentContext, durable, type Flow, QuorateError } from '../../../index.ts';
 import { answer } from './answer.ts';
-import { answerName, changesName, LiveAnswer, retention } from './live.ts';
+import { changesName, type Ending } from './following.ts';
+import { answerName, LiveAnswer, retention } from './live.ts';
 import { stopError, stoppable } from './stopping.ts';
-import { type Ending, type History, idFrom, type Opening, opened, openingOf, serverTurn, type Turn } from './turns.ts';
+import { type History, idFrom, type Opening, opened, openingOf, serverTurn, type Turn } from './turns.ts';
 import type { ChatContext, ChatSettings } from './types.ts';
 
 export interface ChatState {
@@ -22,6 +23,21 @@ export type SettingsOf = (context: ChatContext) => ChatSettings | PromiseLike<Ch
 const notText = 'must be the text of a message';
 export const textArgument = v.object({ text: v.pipe(v.string(notText), v.regex(/\S/, notText)) });
 
+/**
+ * A client's call of `turn` or `send` is stored before it is refused, and must not be shown while it waits. No client
+ * can give a run a key like this one.
+ */
+export const checkedKey = (text: string): string => `checked.${idFrom(text)}`;
+const hasCheckedKey = (run: string): boolean => /:checked\.\w+$/.test(run);
+
+function refuseClients({ subject }: Pick<Flow, 'subject'>): void {
+  if (subject === undefined) return;
+  const text = "Only servers may call this method of a chat. In a page, use the transport of 'quorate/react'.";
+  throw new QuorateError('NOT_PERMITTED', text);
+}
+
+export type Conversation = ReturnType<typeof conversation>;
+
 export function conversation(context: AgentContext<ChatState>, settingsOf: SettingsOf, promptTurns: number) {
   const { id, kind, lists, streams, alarms, keepAwake } = context;
   const state = context.state as ChatState;
@@ -29,6 +45,8 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
   const changes = streams.get(changesName, retention);
   /** By run. A stop may come before its turn begins. */
   const stops = new Map<string, AbortController>();
+  /** The run of the latest turn that has begun here. */
+  let begun: string | undefined;
 
   function stopOf(run: string): AbortController {
     const stop = stops.get(run) ?? new AbortController();
@@ -43,15 +61,16 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
         ? { at: history.length - 1, messages: [], answer: JSON.parse(JSON.stringify(state.failed.answer)) }
         : await openingOf(history, turn);
     if (typeof opening === 'string') return { type: 'error', errorText: opening };
+    begun = flow.id;
     history.truncate(opening.at);
     history.push(...opening.messages);
     const live = new LiveAnswer(streams.get(answerName(flow.id), retention), flow, opening.answer);
     keepAwake(live.written);
-    keepAwake(changes.append(null).catch(ignoring(() => flow.signal.aborted)));
+    keepAwake(changes.append(flow.id).catch(ignoring(() => flow.signal.aborted)));
     const { message, ending } = await answer({
       flow: stoppable(flow, stopOf(flow.id).signal),
       id: turn.id,
-      settings: () => settingsOf({ id, key: id.slice(kind.length + 1), alarms }),
+      settings: () => settingsOf({ id, key: id.slice(kind.length + 1), subject: turn.subject, alarms }),
       earlier: await history.slice(Math.max(0, history.length - 1 - 2 * promptTurns)),
       before: opening.answer,
       show: (chunk) => live.push(chunk),
@@ -67,12 +86,18 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
   }
 
   return {
-    turn: durable(take),
+    turn: durable(async (flow, turn: Turn) => {
+      refuseClients(flow);
+      return take(flow, turn);
+    }),
     send: durable(async (flow, text: string) => {
+      refuseClients(flow);
       checked(textArgument, { text });
       // In a step, so that a rerun is the same turn.
       return take(flow, serverTurn(await flow.step('id', () => idFrom(flow.id)), text));
     }),
+    /** The run of an alarm, or a rerun, counts once it has begun. */
+    isTurn: (run: string): boolean => run === begun || hasCheckedKey(run),
     stop(runs: readonly string[]): void {
       for (const run of runs) stopOf(run).abort(stopError());
     },

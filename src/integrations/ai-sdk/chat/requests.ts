@@ -25,7 +25,7 @@ const message = v.variant('role', [
   v.object({
     id,
     role: v.literal('user'),
-    metadata: v.optional(v.unknown()),
+    metadata: v.optional(v.pipe(v.unknown(), v.transform(unmarked))),
     parts: v.pipe(
       v.array(userPart),
       v.filterItems((part) => part.type !== 'text' || part.text.trim() !== ''),
@@ -61,14 +61,31 @@ export async function turnIn(request: Request, maxMessageBytes: number): Promise
     if (bytes > maxBodyBytes) return refusal(413, 'The request is too large. Send only the last message.');
     pieces.push(piece);
   }
-  const wish = wishIn(attempt(() => JSON.parse(Buffer.concat(pieces).toString()), SyntaxError));
-  if (typeof wish === 'string') return refusal(400, wish);
+  const turn = turnOf(Buffer.concat(pieces).toString(), randomUUID(), maxMessageBytes);
+  return 'refused' in turn ? refusal(turn.status, turn.refused) : turn;
+}
+
+/** The only way from the words of a page to a turn. A request that is sent again has the same `key`. */
+export function turnOf(
+  json: string,
+  key: string,
+  maxMessageBytes: number,
+): Turn | { readonly status: number; readonly refused: string } {
+  const wish = wishIn(attempt(() => JSON.parse(json), SyntaxError));
+  if (typeof wish === 'string') return { status: 400, refused: wish };
   const text = attempt(() => JSON.stringify(wish), RangeError);
   if (text === undefined || Buffer.byteLength(text) > maxMessageBytes) {
-    return refusal(413, `The message is too large. It may have ${maxMessageBytes} bytes.`);
+    return { status: 413, refused: `The message is too large. It may have ${maxMessageBytes} bytes.` };
   }
   // A question or an approval that is sent twice is one turn. To regenerate twice is to want two answers.
-  return { ...wish, id: idFrom(wish.kind === 'ask' || wish.kind === 'reply' ? text : randomUUID()) };
+  return { ...wish, id: idFrom(wish.kind === 'ask' || wish.kind === 'reply' ? text : text + key) };
+}
+
+/** Only `serverTurn` may say that a message is from the server. */
+function unmarked(metadata: unknown): unknown {
+  if (!v.is(v.object({ from: v.literal('server') }), metadata)) return metadata;
+  const { from: _from, ...rest } = metadata;
+  return rest;
 }
 
 /** Returns what the page wants, or what is wrong with its request. */

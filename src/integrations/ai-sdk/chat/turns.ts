@@ -1,6 +1,7 @@
 /** What a turn is asked to do, and how that changes the history before the model answers. */
 import { createHash } from 'node:crypto';
-import { isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai';
+import { isToolUIPart, type UIMessage } from 'ai';
+import { outdated } from './following.ts';
 
 /** What a page says about a tool call. */
 export type Reply = { readonly toolCallId: string } & (
@@ -25,11 +26,8 @@ export type Wish =
   /** `steps` tells apart the calls of a provider that repeats their ids. */
   | { readonly kind: 'reply'; readonly messageId: string; readonly steps: number; readonly replies: readonly Reply[] };
 
-/** `id` becomes the id of a new answer. */
-export type Turn = Wish & { readonly id: string };
-
-/** The last chunk of a turn, and the result of its run. */
-export type Ending = Extract<UIMessageChunk, { type: 'finish' | 'error' }>;
+/** `id` becomes the id of a new answer. `subject` is that of the client who asked. */
+export type Turn = Wish & { readonly id: string; readonly subject?: string | undefined };
 
 /** The history keeps `at` messages, and then has `messages` and `answer`, which the model goes on with. */
 export interface Opening {
@@ -45,7 +43,6 @@ export interface History {
 
 type Part = UIMessage['parts'][number];
 
-export const outdated = 'The chat has changed meanwhile. Please reload the page.';
 /** How far back a question is recognised as one that was sent twice. */
 const recentMessages = 20;
 

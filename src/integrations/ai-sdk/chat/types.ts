@@ -2,12 +2,14 @@
 import type { streamText, ToolSet, UIMessage, UIMessageStreamOptions } from 'ai';
 import type { AgentContext, AgentKindOptions, WorkflowRun } from '../../../index.ts';
 import type { ToolStepOptions } from '../tool-steps.ts';
-import type { Ending } from './turns.ts';
+import type { Ending } from './following.ts';
 
 /** An alarm with `{ method: 'send', input: text }` starts a turn. Set alarms in tools. */
 export interface ChatContext extends Pick<AgentContext, 'id' | 'alarms'> {
-  /** Whose chat this is: the key that was given to `respond`. */
+  /** Whose chat this is: the key that was given to `respond`, or that the client has named. */
   readonly key: string;
+  /** The subject of the client whose turn this is. Undefined for `respond`, `send` and alarms. */
+  readonly subject: string | undefined;
 }
 
 /** The settings of `streamText`, without the messages. `stopWhen` is 20 steps by default. */

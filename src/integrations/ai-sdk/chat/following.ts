@@ -1,0 +1,84 @@
+/** Reads the answer of a turn, on a server or in a page. So it imports only types of the mesh and of `ai`. */
+import type { UIMessage, UIMessageChunk } from 'ai';
+import { ignoring } from '../../../base/catching.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import type { ClientRun, ClientStream } from '../../../client.ts';
+import type { StreamEntry } from '../../../index.ts';
+import { incomplete, rewritten } from '../reading.ts';
+import { ReplayedAnswer } from '../replayed-answer.ts';
+
+/** A topic with the id of each run whose turn begins. */
+export const changesName = 'changes';
+export const outdated = 'The chat has changed meanwhile. Please reload the page.';
+
+/** The last chunk of a turn, and the result of its run. */
+export type Ending = Extract<UIMessageChunk, { type: 'finish' | 'error' }>;
+
+/** The first chunk also has those of the message so far, for the pages that resume. */
+export type Start = UIMessageChunk & { readonly type: 'start'; readonly before: readonly UIMessageChunk[] };
+
+export interface OpenAnswer {
+  readonly run: string;
+  readonly stream: string;
+}
+
+/** The answer that is being written, or else the chunks of the last one, if any. */
+export type LatestAnswer = OpenAnswer | UIMessageChunk[] | null;
+
+/** The methods of a chat that clients may call. Each can be repeated. */
+export interface PageMethods {
+  /** `body` is the JSON of a POST. `key` tells a repeat from a second wish to regenerate or edit. */
+  submit(asked: { body: string; key: string }): Promise<OpenAnswer | { readonly refused: string }>;
+  view(asked: { last?: number | undefined }): Promise<{ messages: UIMessage[]; answer: LatestAnswer }>;
+  /** Stops the turn of that run, and those before it. */
+  halt(asked: { run: string }): Promise<void>;
+}
+
+export const isEnding = (chunk: UIMessageChunk): chunk is Ending => chunk.type === 'finish' || chunk.type === 'error';
+
+export const ofMesh = ignoring((error) => isQuorateError(error));
+
+/** Yields the chunks of a turn. The last comes when the run has ended, so the history then has what the page has. */
+export async function* follow(
+  run: Pick<ClientRun<Ending>, 'result'>,
+  stream: Pick<ClientStream<string>, 'read'>,
+  isResumed: boolean,
+  left: AbortSignal,
+): AsyncGenerator<UIMessageChunk, void> {
+  const ended = new AbortController();
+  const signal = AbortSignal.any([left, ended.signal]);
+  const outcome = Promise.allSettled([run.result({ signal })]).finally(() => ended.abort());
+  const replayed = new ReplayedAnswer();
+  let isWhole = false;
+  async function* entries(): AsyncGenerator<StreamEntry<string>, void> {
+    let after: string | undefined;
+    try {
+      for await (const entry of stream.read({ signal })) {
+        after = entry.offset;
+        yield entry;
+      }
+      if (!isWhole) yield* stream.read({ after, live: false, signal: left });
+    } catch (error) {
+      ofMesh(error);
+    }
+  }
+  try {
+    for await (const entry of entries()) {
+      if (entry.type === 'restart') replayed.restart();
+      for (const chunk of entry.type === 'item' ? (JSON.parse(entry.value) as UIMessageChunk[]) : []) {
+        isWhole = isEnding(chunk);
+        const due = isWhole ? [] : replayed.take(chunk);
+        if (due === undefined) return yield rewritten;
+        yield* due.flatMap((one) => (one.type === 'start' ? begin(one as Start, isResumed) : one));
+      }
+    }
+    const [result] = await outcome;
+    const ending = result.status === 'fulfilled' ? result.value : incomplete;
+    yield isWhole || ending.type === 'error' ? ending : { type: 'error', errorText: outdated };
+  } finally {
+    ended.abort();
+  }
+}
+
+const begin = ({ before, ...start }: Start, isResumed: boolean): UIMessageChunk[] =>
+  isResumed ? [start, ...before] : [start];

@@ -1,0 +1,104 @@
+/** Connects `useChat` to a `chatAgent`. The exported types name nothing of `ai`, which an application may lack. */
+import type { UIMessage } from 'ai';
+import { useEffect, useMemo, useState } from 'react';
+import { QuorateError } from '../base/errors.ts';
+import type { Client } from '../client/client.ts';
+import { useClient, useOpen } from './provider.ts';
+import { retrying } from './retrying.ts';
+import { Transport } from './transport.ts';
+
+/** A `ChatTransport` of the AI SDK, for any type of message. */
+export interface AgentChatTransport {
+  /** `KIND/KEY`. As the `id` of `useChat`, it keeps the messages of different chats apart. */
+  readonly id: string;
+  sendMessages(options: { readonly messages: readonly unknown[] }): Promise<ReadableStream<never>>;
+  reconnectToStream(options: object): Promise<ReadableStream<never> | null>;
+}
+
+/** Like `useChatTransport`, outside of a component. */
+export const chatTransport = (client: Client, kind: string, key: string): AgentChatTransport =>
+  new Transport(() => client, `${kind}/${key}`) as unknown as AgentChatTransport;
+
+/**
+ * Returns a transport to the chat of a `chatAgent`. The client needs the grant `agents: ['KIND/KEY']`.
+ *
+ * @example
+ * const transport = useChatTransport('chat', user);
+ * const chat = useChat({ id: transport.id, transport });
+ * useChatHistory(chat, transport);
+ */
+export function useChatTransport(kind: string, key: string): AgentChatTransport {
+  const open = useOpen();
+  const transport = useMemo(() => new Transport(open, `${kind}/${key}`), [open, kind, key]);
+  useEffect(() => transport.mount(), [transport]);
+  return transport as unknown as AgentChatTransport;
+}
+
+/** What `useChatHistory` needs of the result of `useChat`. */
+export interface ChatHelpers {
+  readonly status: string;
+  readonly setMessages: (messages: never[]) => void;
+  readonly resumeStream: () => Promise<void>;
+}
+
+export interface ChatHistory {
+  readonly isLoaded: boolean;
+  /** Why the messages may be behind. */
+  readonly error: QuorateError | undefined;
+}
+
+/**
+ * Loads the history, or its `last` messages, and resumes the answer: at first, after a lost connection, and when another
+ * tab or the server begins a turn.
+ */
+export function useChatHistory(
+  { status, setMessages, resumeStream }: ChatHelpers,
+  given: AgentChatTransport,
+  { last }: { readonly last?: number | undefined } = {},
+): ChatHistory {
+  const transport: unknown = given;
+  if (!(transport instanceof Transport))
+    throw new QuorateError('INVALID_ARGUMENT', 'useChatHistory needs the transport that useChatTransport returns.');
+  const connection = useClient();
+  const [news, setNews] = useState(0);
+  const [loaded, setLoaded] = useState<Transport>();
+  const [failure, setFailure] = useState<{ transport: Transport; error: unknown }>();
+  const isIdle = status !== 'submitted' && status !== 'streaming';
+
+  useEffect(() => {
+    if (connection.status !== 'connected') return undefined;
+    const left = new AbortController();
+    const fail = (error: unknown): void => void (left.signal.aborted || setFailure({ transport, error }));
+    transport.onNews = (error) => (error === undefined ? setNews((count) => count + 1) : fail(error));
+    retrying(left.signal, () => transport.watch(left.signal), fail).catch(fail);
+    return () => left.abort();
+  }, [transport, connection]);
+
+  useEffect(() => {
+    if (!isIdle) return undefined;
+    const left = new AbortController();
+    const fail = (error: unknown): void => void (left.signal.aborted || setFailure({ transport, error }));
+    function show(messages: UIMessage[]): Promise<void> {
+      setMessages(beforeReplay(messages) as never[]);
+      setLoaded(transport as Transport);
+      setFailure(undefined);
+      return resumeStream();
+    }
+    retrying(left.signal, () => transport.load(last, left.signal, show), fail).catch(fail);
+    return () => left.abort();
+  }, [transport, isIdle, news, last, setMessages, resumeStream]);
+
+  const error = failure?.transport === transport ? (failure.error as QuorateError) : undefined;
+  return { isLoaded: loaded === transport, error: connection.error ?? error };
+}
+
+/** `useChat` hides `resumeStreamIsReplay` from the SDK, which would add the replay to an answer with a call under way. */
+function beforeReplay(messages: UIMessage[]): UIMessage[] {
+  const last = messages.at(-1);
+  const goesOn = last?.parts.some(
+    (part) =>
+      'toolCallId' in part &&
+      (part.state === 'approval-responded' || (part.state === 'input-available' && part.providerExecuted)),
+  );
+  return last && goesOn ? messages.with(-1, { ...last, parts: [] }) : messages;
+}

@@ -1,0 +1,146 @@
+/** Carries the requests of `useChat` to a `chatAgent`, and knows when the page's messages are behind. */
+import type { ChatTransport, UIMessage, UIMessageChunk } from 'ai';
+import { isOneOf } from '../base/catching.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Client } from '../client/client.ts';
+import {
+  changesName,
+  type Ending,
+  follow,
+  type LatestAnswer,
+  type OpenAnswer,
+  outdated,
+  type PageMethods,
+} from '../integrations/ai-sdk/chat/following.ts';
+import { readableOf, rewritten } from '../integrations/ai-sdk/reading.ts';
+import { retrying } from './retrying.ts';
+
+/** How long a request is repeated. Another process takes a chat over well within this. */
+const patienceMs = 60_000;
+
+type Chunks = ReadableStream<UIMessageChunk>;
+type Stock = ChatTransport<UIMessage>;
+
+export class Transport implements Stock {
+  readonly id: string;
+  readonly resumeStreamIsReplay = true;
+  /** Called when `load` may have something to do, and with the error of a stop that has failed. */
+  onNews: ((error?: unknown) => void) | undefined;
+  readonly #open: () => Client;
+  /** The runs that have begun since the last load, and an object for each other reason to load. */
+  readonly #news = new Set<unknown>();
+  /** The runs whose questions the page has. To load for them could undo a decision that it has not sent yet. */
+  readonly #followed = new Set<unknown>();
+  #mounted = new AbortController();
+  #loaded: LatestAnswer | undefined;
+  #stopping: Promise<void> | undefined;
+  #sends = 0;
+  #resumes = 0;
+
+  constructor(open: () => Client, id: string) {
+    this.#open = open;
+    this.id = id;
+  }
+
+  /** Returns a function that ends all reading. Answers go on without their page. */
+  mount(): () => void {
+    if (this.#mounted.signal.aborted) this.#mounted = new AbortController();
+    return () => this.#mounted.abort();
+  }
+
+  async sendMessages({
+    messages,
+    trigger,
+    messageId,
+    abortSignal,
+  }: Parameters<Stock['sendMessages']>[0]): Promise<Chunks> {
+    this.#sends += 1;
+    const body = JSON.stringify({ message: messages.at(-1), trigger, messageId });
+    // A stop does not abort this, since only the reply tells which run to stop.
+    const answer = await this.#ask('submit', { body, key: crypto.getRandomValues(new Uint32Array(4)).join() });
+    if ('refused' in answer) throw new QuorateError('INVALID_ARGUMENT', answer.refused);
+    this.#followed.add(answer.run);
+    return this.#read(answer, false, abortSignal);
+  }
+
+  async reconnectToStream({ abortSignal }: Parameters<Stock['reconnectToStream']>[0]): Promise<Chunks | null> {
+    const resumes = ++this.#resumes;
+    const loaded = this.#loaded;
+    this.#loaded = undefined;
+    const answer = loaded === undefined ? (await this.#ask('view', { last: 1 })).answer : loaded;
+    if (answer === null || resumes !== this.#resumes) return null;
+    if ('run' in answer) return this.#read(answer, true, abortSignal);
+    return readableOf(async function* () {
+      yield* answer;
+    });
+  }
+
+  /** Notes each turn that begins. What came before is unknown, so that is news too. */
+  async watch(signal: AbortSignal): Promise<void> {
+    const changes = this.#open().streams.get(`${this.id}/${changesName}`);
+    while (!signal.aborted) {
+      const after = (await changes.info({ signal }))?.lastOffset;
+      this.#note({});
+      try {
+        for await (const { value } of changes.items({ after, signal })) this.#note(value);
+      } catch (error) {
+        // The chat was deleted, or the topic has dropped what comes next.
+        if (!isOneOf(error, 'NOT_FOUND', 'OUT_OF_RANGE')) throw error;
+      }
+    }
+  }
+
+  /** Calls `show` if the page is behind. The next resume gives the answer that belongs to those messages. */
+  async load(
+    last: number | undefined,
+    signal: AbortSignal,
+    show: (messages: UIMessage[]) => Promise<void>,
+  ): Promise<void> {
+    const sends = this.#sends;
+    await this.#stopping;
+    const news = [...this.#news];
+    if (news.every((one) => this.#followed.has(one))) return;
+    const { messages, answer } = await this.#ask('view', { last }, signal);
+    if (signal.aborted) return;
+    if (sends !== this.#sends) return this.onNews?.();
+    for (const one of news) this.#news.delete(one);
+    if (answer !== null && 'run' in answer) this.#followed.add(answer.run);
+    this.#loaded = answer;
+    await show(messages);
+  }
+
+  #note(news: unknown): void {
+    if (this.#followed.has(news)) return;
+    this.#news.add(news);
+    this.onNews?.();
+  }
+
+  #ask<Name extends keyof PageMethods>(method: Name, asked: Parameters<PageMethods[Name]>[0], signal?: AbortSignal) {
+    return retrying(AbortSignal.timeout(patienceMs), () =>
+      this.#open().call<Awaited<ReturnType<PageMethods[Name]>>>(this.id, asked, { method, signal }),
+    );
+  }
+
+  #read({ run, stream }: OpenAnswer, isResumed: boolean, stop: AbortSignal | undefined): Chunks {
+    const { workflows, streams } = this.#open();
+    const [unmounted, resumes] = [this.#mounted.signal, this.#resumes];
+    const fallBehind = (): void => this.#note({});
+    // The SDK also aborts a request just before it resumes again, and when it is disposed of. Neither is a stop.
+    const halt = (): void =>
+      queueMicrotask(() => {
+        if (unmounted.aborted || (isResumed && resumes !== this.#resumes)) return;
+        this.#stopping = this.#ask('halt', { run }).catch((error) => this.onNews?.(error));
+        fallBehind();
+      });
+    if (stop?.aborted) halt();
+    else stop?.addEventListener('abort', halt, { once: true });
+    return readableOf(async function* (left) {
+      const signal = AbortSignal.any([left, unmounted]);
+      for await (const chunk of follow(workflows.get<Ending>(run), streams.get(stream), isResumed, signal)) {
+        if (signal.aborted) return;
+        if (chunk.type === 'error' && [outdated, rewritten.errorText].includes(chunk.errorText)) fallBehind();
+        yield chunk;
+      }
+    });
+  }
+}
