@@ -1,42 +1,39 @@
 // A chat whose answer survives `kill -9`. This does unattended what you can do in a browser: see chat/README.md.
 import assert from 'node:assert/strict';
-import { createMesh } from 'quorate';
-import type { Chat } from './chat/agent.ts';
+import type { UIMessageChunk } from 'ai';
+import { connect } from 'quorate/client';
+import { chatTransport } from 'quorate/react';
 import { startHosts } from './chat/hosts.ts';
+import { story } from './chat/model.ts';
 
 await using hosts = await startHosts();
-await using mesh = await createMesh({ mode: 'cluster', discover: false, ...hosts.options() });
+const token = async () => (await fetch(`${hosts.url}token`, { headers: { cookie: 'demo-user=ada' } })).text();
+using client = connect(hosts.url, { token });
 
-const key = crypto.randomUUID();
-const chat = mesh.agents.get<Chat>('chat', key);
-const turn = { id: 'first', question: 'Who keeps the light?' };
-console.log(`> ${turn.question}`);
-const run = await chat.ask.start(turn);
+const text = 'Who keeps the light?';
+const messages = [{ id: crypto.randomUUID(), role: 'user', parts: [{ type: 'text', text }] }];
+console.log(`> ${text}`);
+const chunks: AsyncIterable<UIMessageChunk> = await chatTransport(client, 'chat', 'ada').sendMessages({ messages });
 
-let words: string[] = [];
-let restarts = 0;
-for await (const entry of mesh.streams.get<string>(`chat/${key}/${turn.id}`).read()) {
-  if (entry.type === 'restart') {
+let answer = '';
+let writer: number | undefined;
+let isKilled = false;
+for await (const chunk of chunks) {
+  if (chunk.type === 'error') throw new Error(chunk.errorText);
+  if (chunk.type === 'message-metadata') writer = (chunk.messageMetadata as { pid: number }).pid;
+  if (chunk.type === 'reset-step') {
     console.log('[Another process begins again.]');
-    words = [];
-    restarts += 1;
-  } else if (entry.type === 'item') {
-    process.stdout.write(entry.value);
-    words.push(entry.value);
-    if (restarts === 0 && words.length === 8) killAnswering();
+    answer = '';
+  }
+  if (chunk.type !== 'text-delta') continue;
+  process.stdout.write(chunk.delta);
+  answer += chunk.delta;
+  if (!isKilled && writer !== undefined && answer.length > 40) {
+    console.log(`\n[kill -9 ${writer}]`);
+    isKilled = process.kill(writer, 'SIGKILL');
   }
 }
 
-function killAnswering(): void {
-  const node = mesh.registry.lookup(`chat/${key}`)?.node;
-  const host = mesh.registry.query({ capabilities: 'kill' }).find((each) => each.node === node);
-  assert.ok(host);
-  const pid = Number(host.id.replace('process-', ''));
-  console.log(`\n[kill -9 ${pid}]`);
-  process.kill(pid, 'SIGKILL');
-}
-
-await run.result();
-assert.deepEqual(await chat.history(), [{ ...turn, answer: words.join('') }]);
-assert.ok(restarts > 0);
-console.log('\n[The history has the question once, and the whole answer.]');
+assert.ok(isKilled && answer.endsWith(story) && answer.lastIndexOf('You ask “') === 0);
+await assert.rejects(chatTransport(client, 'chat', 'bob').sendMessages({ messages }), { code: 'NOT_PERMITTED' });
+console.log("\n[The answer is whole. Ada's token does not open Bob's chat.]");

@@ -1,15 +1,32 @@
-// A scripted model. Put a call of a real one here: any async iterable of text will do.
-import { setTimeout as pause } from 'node:timers/promises';
+// A scripted model. Put a real one here, such as openai('gpt-5').
+import { simulateReadableStream } from 'ai';
+import { MockLanguageModelV4 } from 'ai/test';
 
-const story = `Here is a story while I think about it. A lighthouse had three keepers, who shared one logbook. Whoever \
+export const story = `Here is a story while I think about it. A lighthouse had three keepers, who shared one logbook. Whoever \
 tended the lamp wrote down every ship. One night the sea took the keeper on duty in the middle of a sentence. The next \
 one climbed the stairs, crossed out the half sentence, and wrote it again. No ship noticed a thing.`;
 
-export async function* model(earlier: readonly { question: string }[], question: string): AsyncIterable<string> {
-  const last = earlier.at(-1);
-  const memory = last === undefined ? 'That is your first question.' : `Before that, you asked “${last.question}”.`;
-  for (const word of `You ask “${question}”. ${memory} ${story}`.split(/(?= )/)) {
-    await pause(60);
-    yield word;
-  }
+export function answerTo(questions: readonly string[]): string {
+  const memory =
+    questions.length < 2 ? 'That is your first question.' : `Before that, you asked “${questions.at(-2)}”.`;
+  return `You ask “${questions.at(-1)}”. ${memory} ${story}`;
 }
+
+const usage = {
+  inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
+  outputTokens: { total: 0, text: 0, reasoning: 0 },
+};
+
+export const model = new MockLanguageModelV4({
+  async doStream({ prompt }) {
+    const parts = prompt.flatMap(({ role, content }) => (role === 'user' ? content : []));
+    const words = answerTo(parts.flatMap((part) => (part.type === 'text' ? part.text : []))).split(/(?= )/);
+    const chunks = [
+      { type: 'text-start', id: 't' } as const,
+      ...words.map((delta) => ({ type: 'text-delta', id: 't', delta }) as const),
+      { type: 'text-end', id: 't' } as const,
+      { type: 'finish', finishReason: { unified: 'stop', raw: undefined }, usage } as const,
+    ];
+    return { stream: simulateReadableStream({ chunks, chunkDelayInMs: 60 }) };
+  },
+});

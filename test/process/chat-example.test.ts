@@ -1,62 +1,58 @@
 /** examples/chat in a real browser, with real processes. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
-import { model } from '../../examples/chat/model.ts';
-import { buildForBrowsers } from '../../scripts/build.ts';
+import { answerTo } from '../../examples/chat/model.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 import { serveExample } from './served-example.ts';
 
-it.skipIf(chromiumProgram === undefined)('goes on with a chat when the answering process is killed', async () => {
+async function ask(page: Page, question: string): Promise<void> {
+  await page.getByLabel('Your question').fill(question);
+  await page.locator('#send').click();
+  await page.locator('.answer', { hasText: `You ask “${question}”` }).waitFor();
+}
+
+async function conversation(page: Page): Promise<string[]> {
+  const shown = await page.waitForFunction(`document.querySelector('#send:enabled') &&
+    [...document.querySelectorAll('.question, .answer, [role=alert]')].map((one) => one.textContent)`);
+  return (await shown.jsonValue()) as string[];
+}
+
+it.skipIf(chromiumProgram === undefined)('keeps two users apart, and goes on when their node is killed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-chat-'));
   onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
-  const [first, second] = ['Who keeps the <b>light</b>? <img src=x> 🕯️', 'And then?'];
-  const [url, browser, , ...answers] = await Promise.all([
-    serveExample('chat', join(folder, 'state')),
-    startBrowser(),
-    buildForBrowsers(join(folder, 'library')),
-    Array.fromAsync(model([], first)).then((words) => words.join('')),
-    Array.fromAsync(model([{ question: first }], second)).then((words) => words.join('')),
-  ]);
+  const [url, browser] = await Promise.all([serveExample('chat', folder), startBrowser()]);
   onTestFinished(() => browser.close());
-  const page = await browser.newPage();
-  page.setDefaultTimeout(120_000);
   const errors: Error[] = [];
-  page.on('pageerror', (error) => errors.push(error));
-  // The library of these sources, where the example would serve the last build.
-  await page.route('**/quorate/*', (route) =>
-    route.fulfill({ path: join(folder, 'library', basename(route.request().url())) }),
-  );
-  const ask = async (question: string): Promise<void> => {
-    await page.getByLabel('Your question').fill(question);
-    await page.getByText('Send').click();
-    // It may be whole already: while the validator moves to the restarted process, the words pile up.
-    await page.locator('.answer', { hasText: `You ask “${question}”` }).waitFor();
-  };
-  const conversation = async (): Promise<string[]> => {
+  async function signIn(user: string): Promise<Page> {
+    const page = await browser.newPage();
+    page.setDefaultTimeout(120_000);
+    page.on('pageerror', (error) => errors.push(error));
+    await page.goto(url);
+    await page.getByRole('button', { name: user }).click();
     await page.locator('#send:enabled').waitFor();
-    return page.locator('.question, .answer').allTextContents();
-  };
-  const answering = page.locator('.answering .kill');
+    return page;
+  }
+  const [ada, bob] = await Promise.all([signIn('ada'), signIn('bob')]);
+  const [hers, his] = ['Who keeps the <b>light</b>? <img src=x> 🕯️', 'And the ships?'];
+  const connected = ada.getByText('Connected to process');
+  const before = (await connected.textContent()) as string;
 
-  await page.goto(url);
-  await page.locator('#send:enabled').waitFor();
-  const command = (await answering.textContent()) as string;
-  await ask(first);
-  process.kill(Number(command.replace('kill -9 ', '')), 'SIGKILL');
-  await page.getByText('began this answer again').waitFor();
-  await answering.filter({ hasNotText: command }).waitFor();
-  expect(await conversation()).toEqual([first, answers[0]]);
+  await Promise.all([ask(ada, hers), ask(bob, his)]);
+  process.kill(Number(/\d+/.exec(before)), 'SIGKILL');
+  await connected.filter({ hasNotText: before }).waitFor();
+  await bob.reload();
+  expect(await conversation(ada)).toEqual([hers, answerTo([hers])]);
+  expect(await conversation(bob)).toEqual([his, answerTo([his])]);
+  expect(await ada.locator('main :is(b, img)').count()).toBe(0);
 
-  // With the page's own button, and a reload.
-  const next = (await answering.textContent()) as string;
-  await ask(second);
-  await answering.dispatchEvent('click');
-  await page.getByText(next).waitFor({ state: 'detached' });
-  await page.reload();
-  const whole = [first, answers[0], second, answers[1]];
-  expect(await conversation()).toEqual(whole);
-  expect(await page.locator('#turns :is(b, img)').count()).toBe(0);
+  // Bob's page asks for Ada's chat, with his token.
+  await bob.route('**/session', (route) => route.fulfill({ json: { user: 'ada' } }));
+  await bob.reload();
+  expect(await bob.getByRole('alert').textContent()).toMatch(/grant/);
+  expect(await bob.locator('.turn').count()).toBe(0);
+  expect((await fetch(`${url}token`)).status).toBe(401);
   expect(errors).toEqual([]);
 });
