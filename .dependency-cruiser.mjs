@@ -144,7 +144,7 @@ export default {
     rule(
       'yjs-only-in-crdt',
       'Only shared documents are Yjs documents to their users. Other code must use the Feeds interface.',
-      { path: '^src/', pathNot: '^src/(crdt|protocols/documents)/' },
+      { path: '^src/', pathNot: '^src/(crdt/|protocols/documents/|client/documents|integrations/clients/yjs-frames)' },
       { path: 'node_modules/(yjs|lib0|y-protocols)/' },
     ),
     rule(
@@ -175,7 +175,7 @@ export default {
       'client-stays-light',
       'The client runs wherever there is a WebSocket. Of the mesh, it may import only types.',
       { path: layers('client') },
-      { pathNot: layers('client', 'base'), dependencyTypesNot: ['type-only'] },
+      { pathNot: [layers('client', 'base'), 'node_modules/(yjs|y-protocols)/'], dependencyTypesNot: ['type-only'] },
     ),
     rule(
       'sources-ship-alone',

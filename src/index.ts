@@ -192,10 +192,13 @@ export type {
 export type { StorageUsage, StorageUser } from './protocols/coordination/storage/usage.ts';
 export type {
   DocumentInfo,
+  DocumentNews,
   DocumentSyncOptions,
   Documents,
+  DocumentVisit,
   OpenDocumentOptions,
   SharedDocument,
+  VisitOptions,
 } from './protocols/documents/documents.ts';
 export type {
   BreakerCall,

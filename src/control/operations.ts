@@ -14,6 +14,7 @@ import { barrier } from './operations/barrier.ts';
 import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
+import { documents } from './operations/documents.ts';
 import { forGranted } from './operations/granted.ts';
 import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
@@ -64,6 +65,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...workflows,
     ...schedules,
     ...streams,
+    ...documents,
     scoped(storage),
   ],
 };
@@ -78,6 +80,7 @@ export const groups: Readonly<Record<string, string>> = {
   workflows: 'work that outlives its process',
   schedules: 'work that starts at certain times',
   streams: 'logs that any node reads from an offset',
+  documents: 'Yjs documents, for clients',
   leases: 'what HTTP clients hold',
   variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',

@@ -1,4 +1,5 @@
 /** A mesh in which each user has one of everything, and the requests that name a user's things. */
+import * as Y from 'yjs';
 import type { Operation } from '../../src/control/operation.ts';
 import { type AccessGrant, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
 
@@ -27,6 +28,12 @@ export function grantOf(user: string): AccessGrant {
   };
 }
 
+function typed(text: string) {
+  const doc = new Y.Doc();
+  doc.getText().insert(0, text);
+  return { $bytes: Buffer.from(Y.encodeStateAsUpdate(doc)).toString('base64') };
+}
+
 // biome-ignore lint/suspicious/noExplicitAny: replies of any route
 type Ask = (route: string, input: object) => Promise<any>;
 export type Things = Awaited<ReturnType<typeof giveThings>>;
@@ -40,6 +47,7 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
   await mesh.streams.get(`${agent}/log`).append(secret);
   await ask('streams/append', { name, value: secret });
   await ask('map/set', { map: name, key: 'k', value: secret });
+  await ask('documents/edit', { name, update: typed(secret) });
   await ask('counter', { name, add: 7 });
   await ask('lock/acquire', { name, ...held });
   if (/^\w+$/.test(user)) await ask('claims/acquire', { paths: [name], purpose: secret, ...held });
@@ -55,7 +63,10 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
   return { name, agent, runs, task, lease };
 }
 
-export function stateOf({ coordination, streams, workflows, variables }: Mesh, { name, agent, runs, task }: Things) {
+export function stateOf(
+  { coordination, streams, workflows, variables, documents }: Mesh,
+  { name, agent, runs, task }: Things,
+) {
   return Promise.all([
     Array.fromAsync(coordination.map(name).entries()),
     coordination.counter(name).get(),
@@ -67,13 +78,14 @@ export function stateOf({ coordination, streams, workflows, variables }: Mesh, {
     workflows.list({ agent }),
     workflows.list({ workflow: name }),
     variables.observe(name).value,
+    documents.open(name).then((doc) => doc.close().then(() => doc.getText().toString())),
   ]);
 }
 
 /** Fields that name nothing, with a value where a request needs one. */
 const neutral: Record<string, unknown> = {
   ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
-  ...{ wait: false, limit: 1 },
+  ...{ wait: false, limit: 1, update: typed('x'), awareness: { $bytes: 'AA==' }, visit: 'v' },
 };
 const unused = [
   ...[
@@ -90,7 +102,7 @@ const unused = [
     'priority',
   ],
   ...['after', 'group', 'delayMs', 'attempts', 'backoffMs', 'replace', 'question', 'leaseMs', 'owner', 'retry', 'open'],
-  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again', 'noMessage'],
+  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again', 'noMessage', 'vector', 'generation'],
 ];
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */

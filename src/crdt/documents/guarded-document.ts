@@ -182,7 +182,7 @@ export class GuardedDocument {
   }
 }
 
-function isStateVector(bytes: Uint8Array): boolean {
+export function isStateVector(bytes: Uint8Array): boolean {
   // biome-ignore lint/plugin/no-swallowed-errors: Yjs throws anything for a peer's bad bytes.
   try {
     return Y.decodeStateVector(bytes).values().every(Number.isSafeInteger);

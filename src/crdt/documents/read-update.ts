@@ -2,6 +2,7 @@
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import * as Y from 'yjs';
+import { markClient } from '../../base/document-mark.ts';
 import { bytesOf, maxDepth, Refusal } from './limits.ts';
 
 export type Struct = Y.Item | Y.GC;
@@ -34,6 +35,7 @@ export const originOf = (item: Y.Item, from: number): Y.ID | null =>
  */
 export function readUpdate(doc: Y.Doc, update: Uint8Array, maxBytes: number): NewChanges | { readonly needs: Y.ID[] } {
   const { structs, ds } = decode(update, maxBytes);
+  ds.clients.delete(markClient);
   const runs = new Map<number, Run>();
   const needs = new Map<number, number>();
   const clockOf = (client: number): number => {
@@ -47,7 +49,7 @@ export function readUpdate(doc: Y.Doc, update: Uint8Array, maxBytes: number): Ne
     const { client, clock } = struct.id;
     checkRange(client, clock, struct.length);
     const from = Y.getState(doc.store, client);
-    if (struct instanceof Y.Skip || endOf(struct) <= from) continue;
+    if (struct instanceof Y.Skip || client === markClient || endOf(struct) <= from) continue;
     const run = runs.get(client);
     if (run !== undefined && clock < clockOf(client)) throw new Refusal('malformed', 'it has a change twice');
     need(client, clock - 1);

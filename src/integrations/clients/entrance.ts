@@ -30,7 +30,8 @@ export function turnAway(socket: Duplex, status: string): void {
 }
 
 /** A page cannot set headers, so it offers its token as a subprotocol. */
-function authorizationOf({ headers }: IncomingMessage): string | undefined {
+function authorizationOf({ headers }: IncomingMessage, { token }: Protocol): string | undefined {
+  if (token !== undefined) return `Bearer ${token}`;
   const offered = /(?:^|[ ,])bearer\.([^ ,]+)/.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
   return offered === undefined
     ? headers.authorization
@@ -99,7 +100,7 @@ export class Entrance {
     };
     let ws: WebSocket | undefined;
     try {
-      const client = await authenticate(mesh, authorizationOf(request), settings.token);
+      const client = await authenticate(mesh, authorizationOf(request, protocol), settings.token);
       if (this.#lines.size >= settings.maxConnections) {
         const detail = 'This node has as many clients as it takes. Try another, or try again later.';
         throw refusal(429, 'RATE_LIMITED', detail, { limit: 'maxConnections', retryAfterMs: 1_000 });

@@ -4,9 +4,11 @@ import type { Mesh } from '../../index.ts';
 import { Entrance, turnAway } from './entrance.ts';
 import { type Gateway, type GatewayOptions, settingsOf } from './options.ts';
 import { requestProtocol } from './requests.ts';
+import { yjsProtocol } from './yjs.ts';
 
 /**
- * Serves `quorate/client`. Each client may do what its token grants. Throws `INVALID_ARGUMENT` for invalid options.
+ * Serves `quorate/client`, and y-websocket below `PATH/yjs`.
+ * Each client may do what its token grants. Throws `INVALID_ARGUMENT` for invalid options.
  *
  * @example
  * await using gateway = serveClients(mesh, { server: app.listen(8080) });
@@ -16,7 +18,11 @@ export function serveClients<Custom, Services>(given: Mesh<Custom, Services>, op
   const settings = settingsOf(options);
   const entrance = new Entrance(mesh, settings);
   const requests = requestProtocol(mesh, settings);
-  const upgrade: Gateway['upgrade'] = (request, socket, head) => entrance.accept({ request, socket, head }, requests);
+  const upgrade: Gateway['upgrade'] = (request, socket, head) => {
+    const { url = '' } = request;
+    const below = url.startsWith(settings.path) ? url.slice(settings.path.length) : url;
+    entrance.accept({ request, socket, head }, yjsProtocol(mesh, below) ?? requests);
+  };
   const unmount = settings.server && mount(settings.server, settings.path, upgrade);
   const close = (): Promise<void> => {
     unmount?.();
@@ -37,7 +43,8 @@ export function serveClients<Custom, Services>(given: Mesh<Custom, Services>, op
 type Choosing = Server & { shouldUpgradeCallback?: ((request: IncomingMessage) => boolean) | undefined };
 
 function mount(server: Choosing, path: string, upgrade: Gateway['upgrade']): () => void {
-  const isOurs = ({ url = '' }: IncomingMessage): boolean => url.split('?')[0] === path;
+  const isOurs = ({ url = '' }: IncomingMessage): boolean =>
+    url.split('?')[0] === path || url.startsWith(`${path}/yjs/`);
   const isAlone = (): boolean => server.listeners('upgrade').every((other) => other === listener);
   const listener: Gateway['upgrade'] = (request, socket, head) => {
     if (isOurs(request)) upgrade(request, socket, head);

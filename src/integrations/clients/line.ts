@@ -10,6 +10,10 @@ import type { GatewaySettings } from './options.ts';
 export interface Protocol {
   /** The subprotocol. */
   readonly name: string;
+  /** A token that came with the address. */
+  readonly token?: string | undefined;
+  /** By status, where they are not 4000 + status. */
+  readonly closeCodes?: Readonly<Record<number, number>>;
   /** Returns the last frame of a connection that is refused or ended. */
   farewell(problem: Problem): string | Uint8Array;
   /** May throw to refuse the client. */
@@ -56,7 +60,7 @@ export const leaving = (): Refusal =>
 export function dismiss(ws: WebSocket, protocol: Protocol, error: unknown): void {
   const problem = problemForClients(error);
   ws.send(protocol.farewell(problem));
-  ws.close(4_000 + problem.status, problem.code);
+  ws.close(protocol.closeCodes?.[problem.status] ?? 4_000 + problem.status, problem.code);
   const timer = setTimeout(() => ws.terminate(), farewellMs);
   ws.once('close', () => clearTimeout(timer));
 }

@@ -21,7 +21,7 @@ export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'o
 export interface Gateway extends AsyncDisposable {
   /** How many clients are connected. */
   readonly connections: number;
-  /** Takes the arguments of a server's `upgrade` event, whatever their path. */
+  /** Takes the arguments of a server's `upgrade` event, whatever their path. One with `/yjs/` is of y-websocket. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void;
   /** Sends the clients to other nodes. It also happens when the mesh stops. Your server stays open. */
   close(): Promise<void>;

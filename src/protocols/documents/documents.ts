@@ -64,6 +64,40 @@ export interface DocumentProblems {
   readonly awareness: readonly string[];
 }
 
+export interface VisitOptions {
+  /** Who the client is. Its awareness state gets this as `$subject`. */
+  readonly subject: string;
+  /** That of an earlier visit. If the document was deleted since, the visit is refused with `NOT_FOUND`. */
+  readonly generation?: number | undefined;
+  /** Ends the visit. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface DocumentNews {
+  /** Whether `update` is the answer to `follow`. */
+  readonly isAnswer: boolean;
+  readonly update?: Uint8Array;
+  readonly awareness?: Uint8Array;
+}
+
+/** A document as bytes of Yjs (V1) and y-protocols, for a client that is not trusted. */
+export interface DocumentVisit extends Disposable {
+  /** Rises with each deletion. */
+  readonly generation: number;
+  /** Returns the state vector. */
+  vector(): Uint8Array;
+  /** Makes `next` give what a copy with this state vector lacks, and each later change. */
+  follow(vector?: Uint8Array): void;
+  /** Resolves with all that is unread, for one caller at a time. Rejects when the visit or the document has ended. */
+  next(): Promise<DocumentNews>;
+  /** Applies an update, or throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE`, `RATE_LIMITED` or, for a gap, `CONFLICT`. */
+  edit(update: Uint8Array): void;
+  /** Shows the client's own state until the visit ends, and ignores others. `admit` may throw to refuse it. */
+  present(awareness: Uint8Array, admit?: () => void): void;
+  /** Resolves when the validators have all changes so far. */
+  saved(): Promise<void>;
+}
+
 /** Every member of the mesh may read and write every document. */
 export interface Documents {
   /**
@@ -77,6 +111,11 @@ export interface Documents {
    * plan.getText('body').insert(0, 'Ship on Friday');
    */
   open(name: string, options?: OpenDocumentOptions): Promise<SharedDocument>;
+  /**
+   * For a transport of your own, such as `serveClients` is. All visits of a name share one open, durable document.
+   * It checks no grant.
+   */
+  visit(name: string, options: VisitOptions): Promise<DocumentVisit>;
   /** Returns the documents that this node or another live node holds, sorted by name. */
   list(): Promise<readonly DocumentInfo[]>;
   /**

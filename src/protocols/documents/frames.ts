@@ -19,6 +19,8 @@ export interface ClientState {
   readonly json: string;
 }
 
+export type OwnState = Pick<ClientState, 'client' | 'clock' | 'json'>;
+
 const reasons = ['done', 'not held', 'too large', 'malformed', 'unreadable'] as const;
 export type LeaveReason = (typeof reasons)[number];
 
@@ -76,11 +78,14 @@ export function encodeFrame(name: string, message: Message): Uint8Array {
   return encoding.toUint8Array(out);
 }
 
-/** Returns the awareness update of y-protocols for one client. */
-export function awarenessUpdate({ client, clock, json }: ClientState): Uint8Array {
+/** Returns the awareness update of y-protocols. */
+export function awarenessUpdate(...states: readonly OwnState[]): Uint8Array {
   const out = encoding.createEncoder();
-  for (const number of [1, client, clock]) encoding.writeVarUint(out, number);
-  encoding.writeVarString(out, json);
+  encoding.writeVarUint(out, states.length);
+  for (const { client, clock, json } of states) {
+    for (const number of [client, clock]) encoding.writeVarUint(out, number);
+    encoding.writeVarString(out, json);
+  }
   return encoding.toUint8Array(out);
 }
 
@@ -140,7 +145,7 @@ const isShallow = (value: unknown, depth: number): boolean =>
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Throws for a field that is out of range. lib0 alone would read past the end of a view into its buffer. */
-class Reader {
+export class Reader {
   readonly #decoder: decoding.Decoder;
 
   constructor(bytes: Uint8Array) {

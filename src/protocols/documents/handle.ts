@@ -12,7 +12,7 @@ import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { DocumentCopy } from './copies/document-copy.ts';
-import { awarenessUpdate, type ClientState, isState } from './frames.ts';
+import { awarenessUpdate, type ClientState, isState, type OwnState } from './frames.ts';
 import { maxStateBytes, maxStateDepth } from './limits.ts';
 
 /** More edits than this in one tick are read from the document. Merging takes quadratic time. */
@@ -26,7 +26,7 @@ export interface HandleParts {
   readonly copy: DocumentCopy;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly onState: (state: Pick<ClientState, 'client' | 'clock' | 'json'>) => void;
+  readonly onState: (state: OwnState) => void;
   readonly onError: (error: unknown) => void;
 }
 

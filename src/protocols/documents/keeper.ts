@@ -23,6 +23,9 @@ const maxChanges = 10_000;
 const leastSavedBytes = 32 << 10;
 const reachMs = 250;
 
+/** The origin of the changes of this node's clients. */
+export const ofGuest: unique symbol = Symbol();
+
 export interface KeeperParts {
   readonly archive: DocumentArchive;
   readonly clock: Clock;
@@ -109,7 +112,7 @@ export class Keeper {
   readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
     if (origin === this) return;
     if (this.#changes?.push(update) === maxChanges) this.#changes = undefined;
-    this.#sendIn(origin instanceof Handle ? sendAfterMs.own : sendAfterMs.ofPeer);
+    this.#sendIn(origin instanceof Handle || origin === ofGuest ? sendAfterMs.own : sendAfterMs.ofPeer);
   };
 
   #sendIn(ms: number): void {

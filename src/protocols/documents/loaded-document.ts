@@ -71,7 +71,7 @@ export class LoadedDocument {
       copy: this.copy,
       clock,
       logger,
-      onState: (state) => this.#spread({ ...state, owner: holders.self, stamp }, handle, true),
+      onState: (state) => this.spread({ ...state, owner: holders.self, stamp }, handle, true),
       onError: (error) => onError(error, `listener of document '${nameIn(this.#name)}'`),
     });
     this.handles.add(handle);
@@ -80,7 +80,7 @@ export class LoadedDocument {
   }
 
   takeState(state: ClientState, origin: unknown): void {
-    if (state.owner !== this.#parts.holders.self) this.#spread(state, origin, false);
+    if (state.owner !== this.#parts.holders.self) this.spread(state, origin, false);
   }
 
   /** Shows the clients whose nodes have come, and hides those whose nodes have gone. */
@@ -97,7 +97,7 @@ export class LoadedDocument {
     return this.copy.close();
   }
 
-  #spread(state: ClientState, origin: unknown, isOwn: boolean): void {
+  spread(state: ClientState, origin: unknown, isOwn: boolean): void {
     if (!this.presence.take(state, this.#parts.clock.now(), isOwn)) return;
     this.#broadcaster.state(state, origin);
     this.#show(state, this.#isThere(state));

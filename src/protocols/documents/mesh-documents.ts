@@ -5,7 +5,15 @@
 import { asError, messageOf, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OrderingOptions } from '../coordination/client/ordering.ts';
-import type { DocumentInfo, DocumentProblems, Documents, OpenDocumentOptions, SharedDocument } from './documents.ts';
+import type {
+  DocumentInfo,
+  DocumentProblems,
+  Documents,
+  DocumentVisit,
+  OpenDocumentOptions,
+  SharedDocument,
+  VisitOptions,
+} from './documents.ts';
 import { Holders, storedStamp } from './holders.ts';
 import { generationIn, nameIn } from './keys.ts';
 import { documentsProtocol, maxFrameBytes } from './limits.ts';
@@ -67,6 +75,11 @@ export class MeshDocuments implements Documents {
     const opening = checkOpen(name, options);
     opening.signal?.throwIfAborted();
     return this.#use((provider) => provider.open(opening));
+  }
+
+  async visit(name: string, options: VisitOptions): Promise<DocumentVisit> {
+    checkName(name);
+    return this.#use((provider) => provider.guests.visit(name, options));
   }
 
   async list(): Promise<readonly DocumentInfo[]> {

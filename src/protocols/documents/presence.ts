@@ -4,7 +4,7 @@
  * It follows the rule of y-protocols: a higher clock wins, and `null` wins at the same clock. So a state that arrives
  * by several paths is passed on once. Unlike an `Awareness`, it is bounded, and knows the node of each client.
  */
-import type { ClientState } from './frames.ts';
+import type { ClientState, OwnState } from './frames.ts';
 import { maxStates, maxStatesBytes, stateLifeMs } from './limits.ts';
 
 export class Presence {
@@ -13,6 +13,10 @@ export class Presence {
 
   *all(): Iterable<ClientState> {
     for (const { state } of this.#states.values()) yield state;
+  }
+
+  of(client: number): ClientState | undefined {
+    return this.#states.get(client)?.state;
   }
 
   /** Returns whether the state is new. Those of this node's own clients are taken even if there is no room. */
@@ -39,6 +43,13 @@ export class Presence {
   }
 }
 
-const replaces = (state: ClientState, known: ClientState): boolean =>
-  state.owner === known.owner &&
-  (state.clock > known.clock || (state.clock === known.clock && state.json === 'null' && known.json !== 'null'));
+/** Returns who a client with a grant is, as its node has noted it. */
+export const subjectIn = ({ json }: OwnState): unknown => JSON.parse(json)?.$subject;
+
+function replaces(state: ClientState, known: ClientState): boolean {
+  if (state.owner === known.owner)
+    return state.clock > known.clock || (state.clock === known.clock && state.json === 'null' && known.json !== 'null');
+  // Only a client with a grant moves to another node.
+  const subject = state.clock > known.clock ? subjectIn(state) : undefined;
+  return subject !== undefined && (known.json === 'null' || subject === subjectIn(known));
+}

@@ -11,6 +11,8 @@ import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
 import { encodeFrame, type Frame } from './frames.ts';
+import type { Hosted } from './guest-room.ts';
+import { Guests } from './guests.ts';
 import type { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
 import { deleted } from './keeper.ts';
@@ -18,7 +20,7 @@ import { generationIn, keyOf } from './keys.ts';
 import { maxNameBytes, maxNamedHolders } from './limits.ts';
 import { Link } from './link.ts';
 import { around } from './neighbours.ts';
-import { checkSync, type DocumentsParts, type Member, type Opening } from './parts.ts';
+import { checkOpen, checkSync, type DocumentsParts, type Member, type Opening } from './parts.ts';
 import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
 import { openChannel } from './route.ts';
@@ -33,6 +35,7 @@ const lastSendMs = 3_000;
 export class Provider {
   readonly store: DocumentStore;
   readonly review: Review;
+  readonly guests: Guests;
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
   readonly #roomParts: RoomParts;
@@ -63,6 +66,7 @@ export class Provider {
       drop: (key) => this.#drop(key),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
+    this.guests = new Guests((name, signal) => this.#host(name, signal), clock);
     const report = reportUnless(onError, 'removing a document', 'STOPPED');
     this.#roomParts = {
       ...{ store: this.store, holders, archive, clock, rng, logger, onError },
@@ -118,6 +122,13 @@ export class Provider {
   async drain(): Promise<void> {
     this.review.stop();
     await within(this.#parts.clock, lastSendMs, Promise.allSettled(this.#rooms.values().map((room) => room.drain())));
+  }
+
+  async #host(name: string, signal: AbortSignal): Promise<Hosted> {
+    const document = await this.open(checkOpen(name, { durable: true, signal }));
+    const room = this.#open.get(document);
+    if (room === undefined) return this.#host(name, signal); // It was deleted in this tick.
+    return { ...room.forGuests(), document, isDeleted: () => this.#deleted.has(room) };
   }
 
   /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */

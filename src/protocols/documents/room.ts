@@ -8,10 +8,11 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { Frame } from './frames.ts';
+import type { Hosted } from './guest-room.ts';
 import type { Handle } from './handle.ts';
 import { storedStamp } from './holders.ts';
 import { Keeper, type KeeperParts } from './keeper.ts';
-import { nameIn } from './keys.ts';
+import { generationIn, nameIn } from './keys.ts';
 import type { Link } from './link.ts';
 import type { Permit } from './load-permits.ts';
 import { LoadedDocument, type LoadedDocumentParts } from './loaded-document.ts';
@@ -95,6 +96,12 @@ export class Room {
       for (const watcher of [...this.#watchers]) watcher();
     });
   };
+
+  /** Holds for as long as a handle is open. */
+  forGuests(): Pick<Hosted, 'loaded' | 'generation' | 'host'> {
+    const host = { owner: this.#parts.holders.self, stamp: this.#stamp };
+    return { loaded: this.#loaded as LoadedDocument, generation: generationIn(this.#key), host };
+  }
 
   /** A peer has joined. */
   serve(link: Link, wire: DocumentChannel, join: Frame): void {

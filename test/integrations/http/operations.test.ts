@@ -154,6 +154,18 @@ it('appends to streams, and reads them', async () => {
   expect((await api.ask('streams/read', { name })).status).toBe(404);
 });
 
+it('edits and watches documents', async () => {
+  const name = 'plan';
+  const update = { $bytes: 'AQEBAAQBAAJoaQA=' };
+  await api.ok('documents/edit', { name, update });
+  expect((await mesh.documents.open(name)).getText().toString()).toBe('hi');
+  expect(items(await api.ok('documents/watch', { name }, {}, 1))).toMatchObject([{ update }]);
+  const lines = (await api.send('documents/watch?name=plan')).body?.getReader();
+  const { visit } = JSON.parse(new TextDecoder().decode((await lines?.read())?.value)).item.start;
+  await api.ok('documents/present', { name, visit, awareness: { $bytes: 'AA==' } });
+  await lines?.cancel();
+});
+
 it('has tried every operation for applications, and each has a route of its own', () => {
   const ofLeases = /^(leases\/|\w+\/acquire|tasks\/(take|progress|finish|fail)$)/; // See leases.test.ts.
   const routes = servedRoutes(false);
