@@ -61,12 +61,13 @@ const edit = operation({
   summary: 'apply a Yjs update, and wait until it is saved',
   access: needs('write', 'documents', 'name'),
   input: { name, update: argument('<update>', 'a Yjs update (V1)', bytes), generation },
-  reply: replies.nothing,
+  reply: v.object({ generation: replies.whole }),
   repeatable: (input) => input,
   async run(mesh, { name, generation, update }, { client, signal }) {
     using visit = await mesh.documents.visit(name, { subject: client?.subject ?? '', generation, signal });
     visit.edit(update);
     await visit.saved();
+    return { generation: visit.generation };
   },
 });
 
