@@ -152,7 +152,11 @@ export async function bundleApplication(entry: string, outdir: string): Promise<
   const library = mkdtempSync(join(tmpdir(), 'quorate-for-bundlers-'));
   try {
     await buildForBundlers(library);
-    const alias = { quorate: join(library, 'index.js'), 'quorate/client': join(source, 'client.ts') };
+    const alias = {
+      quorate: join(library, 'index.js'),
+      'quorate/client': join(source, 'client.ts'),
+      'quorate/client-documents': join(source, 'client-documents.ts'),
+    };
     const nodePaths = [join(root, 'node_modules')];
     await build({ entryPoints: [entry], outdir, bundle: true, format: 'esm', alias, nodePaths, logLevel: 'warning' });
   } finally {

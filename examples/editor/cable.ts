@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 
 export interface Cable {
-  /** The address that pages dial, and the address to which it leads. */
+  /** The address that pages dial, and the port to which it leads. */
   readonly from: string;
-  readonly to: string;
+  readonly to: number;
   isCut: boolean;
 }
 
@@ -28,8 +28,8 @@ export async function layCable(): Promise<Cable> {
   });
 
   return {
-    from: `/ip4/127.0.0.1/tcp/${await listen(proxy)}/ws`,
-    to: `/ip4/127.0.0.1/tcp/${to}/ws`,
+    from: `ws://127.0.0.1:${await listen(proxy)}`,
+    to,
     get isCut() {
       return isCut;
     },

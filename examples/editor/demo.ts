@@ -1,4 +1,4 @@
-// For the demonstration only: the button, and the agents' copies. Both go through the web server, not the mesh.
+// For the demonstration only: the buttons, and the agents' copies. Both go through the web server, not the mesh.
 import type { Demo } from './serve.ts';
 
 export const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
@@ -12,7 +12,8 @@ export function element(tag: string, textContent: string, color = ''): HTMLEleme
 export function showDemo(ownText: () => string): void {
   let demo: Demo | undefined;
   get('cable').onclick = () => fetch(demo?.isCut ? 'heal' : 'cut', { method: 'POST' });
-  get('cable').onmousedown = (event) => event.preventDefault(); // The editor keeps the focus.
+  get('kill').onclick = () => fetch('kill', { method: 'POST' });
+  for (const id of ['cable', 'kill']) get(id).onmousedown = (event) => event.preventDefault(); // The editor keeps the focus.
 
   new EventSource('demo').onmessage = ({ data }) => {
     demo = JSON.parse(data) as Demo;

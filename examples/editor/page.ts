@@ -1,14 +1,22 @@
-// The page is a node of the mesh. It keeps its own copy of the document in the browser.
+// The page is a client. Its token lets it edit one document.
 import { keymap } from '@codemirror/view';
 import { EditorView, minimalSetup } from 'codemirror';
-import { createMesh } from 'quorate';
+import { connect } from 'quorate/client';
+import { openDocument } from 'quorate/client-documents';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { element, get, showDemo } from './demo.ts';
 
-const options = await (await fetch('mesh.json')).json();
-// Starts at once, also without a connection, and joins when it can.
-const mesh = await createMesh({ mode: 'cluster', membership: { joinTimeoutMs: 0 }, ...options });
-const plan = await mesh.documents.open('plan');
+async function token(): Promise<string> {
+  const response = await fetch(`token${location.search}`, { method: 'POST' });
+  if (!response.ok) throw new Error('you are not logged in');
+  return response.text();
+}
+
+const client = connect(await (await fetch('nodes.json')).json(), { token });
+const plan = await openDocument(client, 'plan').catch((error) => {
+  get('state').textContent = error.message;
+  throw error;
+});
 const text = plan.getText('body');
 
 new EditorView({
@@ -25,31 +33,37 @@ new EditorView({
 
 // Who is here.
 plan.awareness.on('change', () => {
-  const users = [...plan.awareness.getStates().values()].flatMap((state) => state['user'] ?? []);
-  get('people').replaceChildren(...users.map(({ name, color }) => element('li', name, color)));
+  const users = [...plan.awareness.getStates().values()].filter((state) => state['user']);
+  // A user can claim any name, but the node sets `$subject`.
+  get('people').replaceChildren(...users.map(({ $subject, user }) => element('li', $subject ?? user.name, user.color)));
 });
 const name = new URLSearchParams(location.search).get('name') ?? 'Guest';
 const colors = ['#1b62b5', '#0f766e', '#b0245f', '#4d6b12'];
 plan.awareness.setLocalStateField('user', { name, color: colors[plan.clientID % colors.length] });
 
 // Whether the others can see what you type.
-setInterval(() => {
-  const isConnected = mesh.status().peers.length > 0;
-  get('state').textContent = isConnected ? 'Connected' : 'Offline';
-  get('state').className = isConnected ? 'good' : 'bad';
-}, 250);
+function showState(isSynced: boolean): void {
+  get('state').textContent = isSynced ? 'Connected' : (plan.error?.message ?? 'Offline');
+  get('state').className = isSynced ? 'good' : 'bad';
+}
+plan.on('sync', showState);
+plan.on('destroy', () => showState(false));
+showState(plan.isSynced);
 
 // Whether a reload would lose anything.
 let changes = 0;
 plan.on('update', async () => {
+  if (plan.isSaved) return;
   const change = ++changes;
   get('saved').textContent = 'Saving…';
   try {
     await plan.saved();
-    if (change === changes) get('saved').textContent = 'Saved in this browser';
+    if (change === changes) get('saved').textContent = 'Saved';
   } catch (error) {
     get('saved').textContent = `Not saved. ${error}`;
   }
 });
+
+addEventListener('beforeunload', (event) => plan.isSaved || event.preventDefault());
 
 showDemo(() => text.toString());

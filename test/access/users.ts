@@ -102,7 +102,20 @@ const unused = [
     'priority',
   ],
   ...['after', 'group', 'delayMs', 'attempts', 'backoffMs', 'replace', 'question', 'leaseMs', 'owner', 'retry', 'open'],
-  ...['last', 'step', 'reject', 'by', 'follow', 'keepMs', 'keepBytes', 'again', 'noMessage', 'vector', 'generation'],
+  ...[
+    'last',
+    'step',
+    'reject',
+    'by',
+    'follow',
+    'keepMs',
+    'keepBytes',
+    'again',
+    'noMessage',
+    'seen',
+    'vector',
+    'generation',
+  ],
 ];
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */

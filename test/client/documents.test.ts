@@ -4,6 +4,7 @@ import type { Awareness } from 'y-protocols/awareness';
 import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { attempt } from '../../src/base/catching.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { connect } from '../../src/client.ts';
 import { openDocument } from '../../src/client-documents.ts';
 import type { AccessGrant, Mesh } from '../../src/index.ts';
@@ -35,7 +36,7 @@ async function stock(urls: string[], token: string, name = 'plan') {
   const warn = vi.spyOn(console, 'warn').mockReturnValue();
   const doc = new Y.Doc();
   const provider = new WebsocketProvider(`${urls[0]}/v1/ws/yjs`, encodeURIComponent(name), doc, {
-    params: { token },
+    ...(urls.length > 1 ? { protocols: ['yjs', `bearer.${token}`] } : { params: { token } }),
     disableBc: true,
   });
   provider.on('connection-close', () => Object.assign(provider, { serverUrl: `${urls.at(-1)}/v1/ws/yjs` }));
@@ -202,6 +203,22 @@ it('gives a slow reader the outcome, and does not keep the edits for it', async 
   Y.applyUpdate(copy, update);
   expect(textOf(copy)).toBe('x'.repeat(20));
   expect(update.length).toBeLessThan(2_000);
+});
+
+it('refuses only the subject whose work has taken too long', async () => {
+  const { documents } = await node({ mode: 'local' });
+  using eve = await documents.visit('plan', { subject: 'eve' });
+  using ada = await documents.visit('plan', { subject: 'ada' });
+  const later = realClock.now() + 3_600_000;
+  using now = vi.spyOn(performance, 'now');
+  const refuseLate = () => {
+    now.mockReturnValueOnce(later);
+    throw new Error('late');
+  };
+  expect(() => eve.present(awarenessUpdate({ client: 1, clock: 1, json: '{}' }), refuseLate)).toThrow('late');
+  expect(() => eve.follow()).toThrow('a quarter');
+  ada.follow();
+  expect((await ada.next()).isAnswer).toBe(true);
 });
 
 it('refuses any bytes with an error of its own', async () => {

@@ -51,6 +51,29 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     expect(isShared).toBe(true);
   });
 
+  it('keeps a document across a reload while it is alone, and merges it when it joins', async () => {
+    const server = await node({ listen, discover: false });
+    const plan = await server.documents.open('plan');
+    plan.getMap().set('server', 1);
+    const page = await pages.page();
+    const closed = await node({ listen, discover: false });
+    const bootstrap = [addressFor(closed)];
+    await closed.stop();
+    await join(page, server, { bootstrap, membership: { joinTimeoutMs: 0 } });
+    await page.evaluate(async () => {
+      const own = await mesh.documents.open('plan');
+      own.getMap().set('page', 2);
+      await own.saved();
+    });
+    await page.reload();
+    await page.waitForFunction(() => globalThis.quorate !== undefined);
+    await join(page, server);
+    const own = await page.evaluateHandle(() => mesh.documents.open('plan'));
+    await page.waitForFunction((doc) => doc.getMap().has('server'), own);
+    await pollUntil(() => plan.getMap().size === 2 && plan.awareness.getStates().size === 2);
+    expect(plan.getMap().toJSON()).toEqual({ server: 1, page: 2 });
+  });
+
   it('reads a durable stream live, and appends to a topic', async () => {
     const server = await node({ listen, discover: false, coordination: decides });
     const page = await pages.page();
