@@ -55,7 +55,13 @@ async function fileAt(path: string): Promise<[type: string, content: string] | u
   if (path === '/nodes.json') return ['application/json', JSON.stringify([cables.planner.from, cables.worker.from])];
   if (path !== '/page.js') return undefined;
   // One bundle, so that Quorate and the editor share one Yjs.
-  const { outputFiles } = await build({ entryPoints: [here('page.ts')], bundle: true, format: 'esm', write: false });
+  const { outputFiles } = await build({
+    entryPoints: [here('page.ts')],
+    bundle: true,
+    format: 'esm',
+    write: false,
+    logLevel: 'error',
+  });
   return ['text/javascript', outputFiles.map(({ text }) => text).join('')];
 }
 

@@ -106,7 +106,15 @@ describe("the mesh's own names", () => {
     const api = await apiOf(mesh, { admin: true });
     const { paths } = await json(api.send('openapi.json'));
     const naming = ['queue', 'map', 'name', 'agent', 'id', 'workflow', 'as'];
-    const samples: Json = { string: 'a', integer: 1, number: 1, array: ['a'], participants: [['a', 1]] };
+    const samples: Json = {
+      string: 'a',
+      integer: 1,
+      number: 1,
+      array: ['a'],
+      participants: [['a', 1]],
+      update: { $bytes: '' },
+      awareness: { $bytes: '' },
+    };
     let tried = 0;
     for (const [path, { post }] of Object.entries<Json>(paths)) {
       const { properties, required } = post.requestBody.content['application/json'].schema;
