@@ -22,7 +22,7 @@ const top = `^src/${entry}`;
 
 /** The folders of `src`, from the top. Those of one row are independent of each other. */
 const stack = [
-  ['cli'],
+  ['cli', 'react'],
   ['integrations'],
   ['control', 'testing', 'conformance', 'deprecated', 'page', 'client'],
   ['node'],

@@ -144,6 +144,8 @@ export interface Client extends Disposable {
   onStatus(listener: (status: ClientStatus, error: QuorateError | undefined) => void): () => void;
   /** Ends the loops, and rejects the open requests. */
   close(): void;
+  /** Asks the token function now, for a grant that has changed. Rejects with `NOT_DELIVERED` if that fails. */
+  renew(): Promise<void>;
 
   readonly agents: {
     get<Of = AnyApi>(kind: string, key: string): ClientAgent<Of> & { readonly id: string };

@@ -55,6 +55,7 @@ export function connect(addresses: string | URL | readonly (string | URL)[], opt
       connection.listeners.add(tell);
       return () => void connection.listeners.delete(tell);
     },
+    renew: async () => void (await connection.renew()),
     close,
     [Symbol.dispose]: close,
     ...callsOf(requests),

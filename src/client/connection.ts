@@ -1,4 +1,5 @@
 /** Keeps one WebSocket open to any of the nodes, with a valid token (docs/protocol/clients.md). */
+import { ignoring } from '../base/catching.ts';
 import { type ErrorCode, type ErrorData, messageOf, QuorateError, readable } from '../base/errors.ts';
 import { Backoff } from '../base/runtime/backoff.ts';
 import type { Rng } from '../base/runtime/clock.ts';
@@ -56,6 +57,9 @@ const noToken = (why: string, cause?: unknown): QuorateError =>
 
 export const isToken = (given: unknown): given is string => typeof given === 'string' && /^\s*[!-~]+\s*$/.test(given);
 
+/** A route that grants tokens may answer with an error's text for a while. */
+const isJwt = (given: unknown): given is string => typeof given === 'string' && /^ey[\w-]+\.[\w-]+\./.test(given);
+
 export class Connection {
   status: ClientStatus = 'connecting';
   error: QuorateError | undefined;
@@ -78,6 +82,9 @@ export class Connection {
   #silentBeats = 0;
   #timer: Timer;
   #renewal: Timer;
+  /** Resolves when the token that was last sent is answered, or its connection has ended. */
+  #ready: Promise<void> | undefined;
+  #onReady: (() => void) | undefined;
 
   constructor(urls: readonly string[], token: ClientOptions['token']) {
     this.#urls = urls;
@@ -95,6 +102,30 @@ export class Connection {
 
   close(error: QuorateError): void {
     if (this.status !== 'closed') this.#hangUp('closed', error);
+  }
+
+  /** Resolves when further requests go out under a fresh token, with whether that differs from the last. */
+  async renew(): Promise<boolean> {
+    const token = await this.#fetchToken();
+    if (token === this.#token) return false;
+    if (!isJwt(token)) throw typeof token === 'string' ? noToken('what it returned is not a token') : token;
+    // The node answers one token at a time.
+    while (this.#onReady !== undefined) await this.#ready;
+    this.#token = token;
+    if (this.status !== 'connected') return true;
+    this.send(JSON.stringify({ type: 'renew', token }));
+    await this.#expectReady();
+    return true;
+  }
+
+  #expectReady(): Promise<void> {
+    this.#ready = new Promise((resolve) => {
+      this.#onReady = () => {
+        this.#onReady = undefined;
+        resolve();
+      };
+    });
+    return this.#ready;
   }
 
   get #url(): string {
@@ -126,18 +157,25 @@ export class Connection {
       const text = `No WebSocket can be opened to ${this.#url}: ${messageOf(cause)}. A page on https needs wss.`;
       return this.close(new QuorateError('INVALID_ARGUMENT', text, {}, { cause }));
     }
+    void this.#expectReady();
     const onEnd = (): void => {
       if (attempt === this.#attempt) this.#lose(this.status === 'connected' ? 'was lost' : 'has failed');
     };
     this.#socket.addEventListener('error', onEnd);
     this.#socket.addEventListener('close', onEnd);
+    let parts = '';
     this.#socket.addEventListener('message', ({ data }) => {
-      if (attempt === this.#attempt) this.#receive(readable(() => read(data) as Ready | Reply));
+      if (attempt !== this.#attempt) return;
+      this.#silentBeats = 0;
+      parts += /^[+=]/.test(data) ? data.slice(1) : data;
+      if (data[0] === '+') return;
+      const frame = readable(() => read(parts) as Ready | Reply);
+      parts = '';
+      this.#receive(frame);
     });
   }
 
   #receive(frame: Ready | Reply | undefined): void {
-    this.#silentBeats = 0;
     if (frame?.type === undefined) this.#lose('has another protocol');
     else if (frame.type === 'ready') this.#begin(frame);
     else if (frame.id !== undefined) this.receivers.get(frame.id)?.(frame);
@@ -146,9 +184,11 @@ export class Connection {
 
   #refused(problem: Problem): void {
     const { status } = problem;
+    const isFixed = typeof this.#source === 'string';
+    const wasJwt = isJwt(this.#token);
     if (status === 401) this.#token = undefined;
-    const isFinal = status === 401 ? typeof this.#source === 'string' || ++this.#refusals > 2 : status < 429;
-    if (isFinal) this.close(errorOf(problem));
+    if (status === 401 && !isFixed && !wasJwt) this.#retry(noToken('what it returned is not a token'));
+    else if (status === 401 ? isFixed || ++this.#refusals > 2 : status < 429) this.close(errorOf(problem));
     else this.#retry(errorOf(problem));
   }
 
@@ -163,6 +203,7 @@ export class Connection {
       return;
     }
     this.terms = terms;
+    this.#onReady?.();
     this.#refusals = 0;
     if (terms.expiresInMs !== undefined && typeof this.#source !== 'string')
       this.#renewBefore(Date.now() + terms.expiresInMs);
@@ -179,13 +220,11 @@ export class Connection {
 
   #renewBefore(expiresAt: number): void {
     const attempt = this.#attempt;
+    clearTimeout(this.#renewal);
     this.#renewal = after(Math.max(250, (expiresAt - Date.now()) * (0.5 + Math.random() / 4)), async () => {
-      const token = await this.#fetchToken();
-      if (attempt !== this.#attempt) return;
       // If the function fails until the token expires, the next attempt to connect reports that.
-      if (typeof token !== 'string' || token === this.#token) return this.#renewBefore(expiresAt);
-      this.#token = token;
-      this.send(JSON.stringify({ type: 'renew', token }));
+      const isNew = await this.renew().catch(ignoring('NOT_DELIVERED'));
+      if (!isNew && attempt === this.#attempt) this.#renewBefore(expiresAt);
     });
   }
 
@@ -207,6 +246,7 @@ export class Connection {
 
   #hangUp(status: ClientStatus, error: QuorateError): void {
     this.#attempt += 1;
+    this.#onReady?.();
     clearTimeout(this.#timer);
     clearTimeout(this.#renewal);
     this.#socket?.close(1_000);

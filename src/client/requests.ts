@@ -1,5 +1,4 @@
 /** Carries requests and loops across connections: what is sent again, and when a caller stops waiting. */
-import { whenSettled } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Backoff } from '../base/runtime/backoff.ts';
 import type { ClientCallOptions, RequestOptions } from './client.ts';
@@ -15,7 +14,7 @@ export class Requests {
   readonly #offlineMs: number;
   /** `randomUUID` is missing in pages without TLS. */
   readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join('');
-  /** The last write of each thing whose writes keep their order. */
+  /** The last write of each thing whose writes keep their order. It resolves with whether the next may follow. */
   readonly #lanes = new Map<string, Promise<unknown>>();
   #count = 0;
 
@@ -24,13 +23,14 @@ export class Requests {
     this.#offlineMs = offlineMs;
   }
 
-  /** Like `ask`, but it is sent only when the earlier requests of its lane have ended. */
+  /** Like `ask`, but it is sent only when the earlier requests of its lane have ended. An append fails with those. */
   inOrder<T>(lane: string, route: string, args: object, options?: ClientCallOptions): Promise<T> {
     const before = this.#lanes.get(lane);
     const answer = this.ask<T>(route, args, options, before);
-    const last: Promise<unknown> = Promise.all([before, whenSettled(answer)]).then(
-      () => this.#lanes.get(lane) === last && this.#lanes.delete(lane),
-    );
+    const last: Promise<boolean> = Promise.allSettled([answer, before]).then(([{ status }]) => {
+      if (this.#lanes.get(lane) === last) this.#lanes.delete(lane);
+      return status === 'fulfilled' || route !== 'streams/append';
+    });
     this.#lanes.set(lane, last);
     // A promise of its own, so that a failure that nobody awaits is still reported.
     return answer.then();
@@ -49,6 +49,10 @@ export class Requests {
     );
     try {
       if (turn !== undefined) await exchange.follow(turn);
+      if (turn !== undefined && !(await turn)) {
+        const text = 'An earlier item has failed, so this one was not sent. Append again from that one on.';
+        throw new QuorateError('NOT_DELIVERED', text, { reason: 'cancelled' });
+      }
       for (;;) {
         while (!exchange.send(fields, isCall ? undefined : key)) await exchange.connected();
         const reply = await exchange.next();
@@ -56,7 +60,7 @@ export class Requests {
         if (reply?.type === 'item')
           throw new QuorateError('INVALID_ARGUMENT', `'${route}' has several replies. Use subscribe.`);
         await exchange.recover(reply);
-        if (isCall) fields = write({ ...(read(fields) as object), again: true });
+        if (isCall && reply === undefined) fields = write({ ...(read(fields) as object), again: true });
       }
     } finally {
       exchange.end();
@@ -118,6 +122,7 @@ class Exchange {
   #resolve: (() => void) | undefined;
   #firstSentAt: number | undefined;
   #lostAt: number | undefined;
+  #limitedAt: number | undefined;
   #backoff: Backoff | undefined;
 
   constructor(connection: Connection, asked: Asked, { signal, timeoutMs }: RequestOptions) {
@@ -179,9 +184,14 @@ class Exchange {
     const error = errorOf(reply.error);
     const { reason } = error.data;
     const isLimited = error.code === 'RATE_LIMITED';
-    // After a reconnect all requests come at once, and those of the lost connection may still count.
-    if (isLimited && this.#lostAt !== undefined) {
-      if (!this.#asked.isPatient && Date.now() - this.#lostAt > this.#asked.offlineMs) throw this.#outcome(error);
+    const { isPatient, offlineMs } = this.#asked;
+    const wasLost = this.#lostAt !== undefined;
+    // Open watches do not end by themselves. But after a reconnect, those of the lost connection may still count.
+    const passes = reason === 'client-limit' && (!isPatient || error.data['limit'] !== 'openRequests');
+    if (isLimited && (wasLost || passes)) {
+      if (!wasLost) this.#firstSentAt = undefined;
+      this.#limitedAt ??= Date.now();
+      if (!isPatient && Date.now() - this.#limitedAt > offlineMs) throw this.#outcome(error);
     } else if (reason !== (isLimited ? 'unread' : 'in-flight')) throw error;
     this.#backoff ??= backoff(2_000);
     const timer = after(this.#backoff.next(), this.#wake);

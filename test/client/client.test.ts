@@ -134,7 +134,7 @@ it('names the likely mistakes', async () => {
   for (const wrong of ['localhost:8080', 'app.example', []]) expect(() => connect(wrong, { token })).toThrow('address');
   expect(() => connect(url, { token: Promise.resolve(token) as never })).toThrow('await');
   using lost = connect(`${url}/elsewhere`, { token });
-  using refused = connect(url, { token: () => 'a.b.c' });
+  using refused = connect(url, { token: () => `${token}x` });
   using broken = connect(url, { token: () => Promise.reject(new Error('logged out')) });
   using client = connect(url, { token });
   await Promise.all([

@@ -46,7 +46,8 @@ it("takes none of the node's slots for HTTP", async () => {
   const sockets = serveClients(mesh);
   const web = await serveWeb({
     port: 0,
-    maxConnections: 2,
+    maxConnections: 3,
+    heartbeatMs: 600_000,
     sockets,
     routes: { '/': { answer: () => new Response('page') } },
   });
@@ -70,21 +71,22 @@ it('bounds the upgrades whose tokens are being checked', async () => {
 it('keeps each subject within its limits', async () => {
   const { mesh, url } = await served({ maxConnections: 2 });
   const token = await grant(mesh, {
-    limits: { connections: 1, openRequests: 1, maxBytes: 1_024, requestsPerSecond: 1 },
+    limits: { connections: 2, openRequests: 1, maxBytes: 1_024, requestsPerSecond: 1 },
   });
   using client = connect(url, { token });
-  const limitOf = async (asked: Promise<unknown>) => (await failure(asked, 'RATE_LIMITED')).data;
   await failure(client.call('echo', 'é'.repeat(600)), 'PAYLOAD_TOO_LARGE');
-  const over = new AbortController();
-  const watching = reader(client.map('m').watch({ signal: over.signal }))();
+  const { ws: adas, ask } = await plain(url, token);
+  const refusal = async () => JSON.parse(`${(await once(adas, 'message'))[0]}`).error?.data;
   expect((await plain(url, token)).frames[0].error.data.limit).toBe('connections');
-  expect(await limitOf(client.call('echo'))).toMatchObject({ limit: 'openRequests' });
-  over.abort();
-  await watching;
-  expect(await limitOf(Array.fromAsync({ length: 999 }, () => client.call('echo')))).toMatchObject({
-    limit: 'requestsPerSecond',
-    retryAfterMs: expect.any(Number),
-  });
+  for (const id of [1, 2]) ask(id, 'map/watch', { map: 'm' });
+  expect(await refusal()).toMatchObject({ limit: 'openRequests' });
+  await failure(reader(client.map('m').watch())(), 'RATE_LIMITED');
+  adas.send('{"type":"cancel","id":1}');
+  await refusal();
+  let refused: unknown;
+  for (let id = 3; refused === undefined && id < 999; refused = await refusal())
+    ask(id++, 'agents/call', { agent: 'echo' });
+  expect(refused).toMatchObject({ limit: 'requestsPerSecond', retryAfterMs: expect.any(Number) });
   const bobs = await grant(mesh, { subject: 'bob', limits: { maxBytes: 1_024 } });
   const { ws } = await plain(url, bobs);
   expect((await plain(url, bobs)).frames[0].error.data.limit).toBe('maxConnections');

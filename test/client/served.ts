@@ -63,7 +63,11 @@ export function reader<T>(items: AsyncIterable<T>) {
 export async function plain(url: string, token: string) {
   const ws = new WebSocket(`${url}/v1/ws`, { headers: { authorization: `Bearer ${token}` } });
   const frames: Json[] = [];
-  ws.on('message', (data) => frames.push(JSON.parse(`${data}`))).on('error', ws.terminate);
+  const parts: string[] = [];
+  ws.on('error', ws.terminate).on('message', (data) => {
+    parts.push(`${data}`.replace(/^[+=]/, ''));
+    if (!`${data}`.startsWith('+')) frames.push(JSON.parse(parts.splice(0).join('')));
+  });
   onTestFinished(() => ws.terminate());
   await pollUntil(() => frames.length > 0 || ws.readyState === ws.CLOSED);
   const ask = (id: number, op: string, args: object) => ws.send(JSON.stringify({ type: 'request', id, op, args }));

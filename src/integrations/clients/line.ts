@@ -126,6 +126,11 @@ export class Line {
     this.#parts.ws.send(bytes, { binary }, () => this.#count(-weight));
   }
 
+  /** Its pong shows that the client has read so far. */
+  ping(): void {
+    if (this.#isOpen) this.#parts.ws.ping();
+  }
+
   /** Replaces the token with another of the same subject. Rejects like `access.verify`. */
   async renew(token: string): Promise<void> {
     const client = await authenticate(this.#parts.mesh, `Bearer ${token}`, this.#parts.settings.token);

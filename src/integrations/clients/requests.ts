@@ -36,6 +36,7 @@ interface Open {
 }
 
 const batch = { items: 64, characters: 256 * 1024, most: 4 } as const;
+const partLength = 128 * 1024;
 const outliveMs = 60_000;
 const freeRenewalMs = 1_000;
 
@@ -124,6 +125,8 @@ class Requests implements Speaker {
     const { client } = this.#line;
     for (const { operation, admitted, over } of this.#open.values()) {
       if (client === undefined || typeof operation.access !== 'object') continue;
+      // A write that has begun may have had its effect, and a refusal would deny that.
+      if (!operation.isReading && !operation.isStreamed) continue;
       try {
         for (const need of operation.access.needs(admitted)) demand(client, need);
       } catch (error) {
@@ -203,6 +206,14 @@ class Requests implements Speaker {
         ? refusal(429, 'RATE_LIMITED', detail, { reason: 'unread', retryAfterMs: 1_000 })
         : refusal(504, 'UNKNOWN_OUTCOME', detail, { reason: 'unread' });
     }
-    this.#line.send(frame);
+    // A page sees only whole messages, and on a slow link would take a long one for silence.
+    let from = 0;
+    while (frame.length - from > partLength) {
+      const end = from + partLength - Number((frame.codePointAt(from + partLength - 1) as number) > 0xffff);
+      this.#line.send(`+${frame.slice(from, end)}`);
+      this.#line.ping();
+      from = end;
+    }
+    this.#line.send(from === 0 ? frame : `=${frame.slice(from)}`);
   }
 }

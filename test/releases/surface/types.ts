@@ -25,6 +25,7 @@ class Describer {
   readonly lines: Lines = new Map();
   readonly #checker: Checker;
   readonly #names = new Map<number, string>();
+  readonly #arguments = new Set<Type['id']>();
   readonly #open = new Set<number>();
 
   constructor(checker: Checker) {
@@ -90,7 +91,11 @@ class Describer {
   #reference(path: string, name: string, given: readonly Type[]): void {
     this.#add(path, name);
     for (const [index, type] of given.entries()) {
-      if (!type.isTypeParameter()) this.#type(`${path} <${index}>`, type);
+      // A type such as `ReactNode` is its own argument.
+      if (type.isTypeParameter() || this.#arguments.has(type.id)) continue;
+      this.#arguments.add(type.id);
+      this.#type(`${path} <${index}>`, type);
+      this.#arguments.delete(type.id);
     }
   }
 
