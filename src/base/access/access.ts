@@ -3,12 +3,12 @@
 type OfRuns = 'read' | 'approve' | 'signal' | 'cancel' | 'manage';
 type OfData = 'read' | 'write' | 'manage';
 
-/** What can be granted on each resource. `manage` includes all other verbs. */
+/** What can be granted on each resource. `manage` includes all other verbs except `serve`. */
 export interface Verbs {
   /** `read` covers the agent's published state and its streams. The verbs of runs apply to its durable calls. */
-  agents: 'call' | OfRuns;
+  agents: 'call' | 'serve' | OfRuns;
   /** The verbs of runs apply to those that the subject has started. */
-  workflows: 'start' | OfRuns;
+  workflows: 'start' | 'serve' | OfRuns;
   /** By id. With `start`, a client chooses such an id for a run of a workflow that it may start. */
   runs: 'start' | OfRuns;
   /** By queue. `read`, `approve` and `cancel` apply to the tasks that the subject has added. */

@@ -8,8 +8,8 @@ const ofRuns = ['read', 'approve', 'signal', 'cancel', 'manage'] as const;
 const ofData = ['read', 'write', 'manage'] as const;
 
 const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
-  agents: ['call', ...ofRuns],
-  workflows: ['start', ...ofRuns],
+  agents: ['call', 'serve', ...ofRuns],
+  workflows: ['start', 'serve', ...ofRuns],
   runs: ['start', ...ofRuns],
   tasks: ['add', 'read', 'approve', 'cancel', 'work', 'manage'],
   streams: ofData,
@@ -79,7 +79,7 @@ function rulesFor(
   return permissions
     .map((given): Rule => (typeof given === 'string' ? { name: given } : given))
     .filter(({ name: exact = '', prefix, can = usualVerbs }) => {
-      if (!can.includes(verb) && !can.includes('manage')) return false;
+      if (!can.includes(verb) && (verb === 'serve' || !can.includes('manage'))) return false;
       return wanted === undefined || (prefix === undefined ? wanted === written(exact) : wanted.startsWith(prefix));
     });
 }
