@@ -1,0 +1,72 @@
+"""Opens a WebSocket to a node that has an address."""
+
+import ipaddress
+from collections.abc import Sequence
+from itertools import cycle
+from ssl import SSLContext
+from typing import Any, Protocol
+from urllib.parse import urlsplit
+
+from websockets.asyncio.client import ClientConnection, connect
+from websockets.exceptions import InvalidURI
+from websockets.typing import Subprotocol
+from websockets.uri import parse_uri
+
+from .errors import InvalidArgumentError
+
+
+class Dialer(Protocol):
+    place: str
+    """Where the last attempt went."""
+    first_attempts: int
+    """After so many failures, nodes that have never answered count as absent."""
+
+    async def dial(self, token: str | None) -> ClientConnection: ...
+
+
+async def open_socket(url: str, token: str | None, **options: Any) -> ClientConnection:
+    return await connect(
+        url,
+        subprotocols=[Subprotocol("quorate.v1")],
+        additional_headers={"Authorization": f"Bearer {token}"},
+        compression=None,
+        ping_interval=None,
+        open_timeout=None,
+        max_queue=256,
+        **options,
+    )
+
+
+class Addresses:
+    def __init__(self, addresses: Sequence[str], ssl: SSLContext | None) -> None:
+        if not addresses:
+            raise InvalidArgumentError("The list of addresses is empty. Give one, such as 'ws://127.0.0.1:8080'.")
+        self.place = addresses[0]
+        self.first_attempts = 5 * len(addresses)
+        self._urls = cycle([_url_of(address) for address in addresses])
+        self._ssl = ssl
+
+    async def dial(self, token: str | None) -> ClientConnection:
+        self.place = next(self._urls)
+        uri = parse_uri(self.place)
+        tls = {"ssl": self._ssl} if uri.secure and self._ssl else {}
+        return await open_socket(self.place, token, proxy=None if _is_loopback(uri.host) else True, **tls)
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def _url_of(address: str) -> str:
+    try:
+        parts = urlsplit(address.strip())
+        # `quorate up` prints the address with /v1.
+        path = "/v1/ws" if parts.path.rstrip("/") in ("", "/v1") else parts.path
+        url = parts._replace(scheme=parts.scheme.replace("http", "ws"), path=path).geturl()
+        parse_uri(url)
+    except (ValueError, InvalidURI) as cause:
+        raise InvalidArgumentError(f"{address!r} is not an address. Write it like 'ws://127.0.0.1:8080'.") from cause
+    return url

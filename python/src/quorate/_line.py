@@ -1,0 +1,107 @@
+"""One WebSocket to one node (docs/protocol/clients.md). `open`, `send` and `receivers` are for any thread."""
+
+import asyncio
+import json
+import re
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from websockets.asyncio.client import ClientConnection
+from websockets.exceptions import ConnectionClosed
+
+from ._background import post
+
+Receiver = Callable[[str | None], None]
+"""Gets each frame of its request, and None when the line is lost."""
+
+_REPLY = re.compile(r'\{"type":"(?:item|end|error)","id":(\d+)')
+_PART = 2**20
+
+
+class Line:
+    def __init__(self, socket: ClientConnection, terms: dict[str, Any]) -> None:
+        self.terms = terms
+        self.receivers: dict[int, Receiver] = {}
+        self.is_lost = False
+        self._socket = socket
+        self._loop = asyncio.get_running_loop()
+        self._outbox: deque[bytes] = deque()
+        self._has_frames = asyncio.Event()
+        self._ready = asyncio.Event()
+        self._silent_beats = 0
+
+    def open(self, id: int, frame: bytes, receiver: Receiver) -> bool:
+        """Send a request, unless the line is lost."""
+        # In this order, a loss on the other thread is either seen here or told to the receiver.
+        self.receivers[id] = receiver
+        if self.is_lost:
+            return False
+        self.send(frame)
+        return True
+
+    def send(self, frame: bytes) -> None:
+        self._outbox.append(frame)
+        post(self._loop, self._has_frames.set)
+
+    async def renew(self, token: str) -> None:
+        """Return when the node has taken the token, or the line is lost."""
+        if not self.is_lost:
+            self._ready.clear()
+            self.send(json.dumps({"type": "renew", "token": token}).encode())
+            await self._ready.wait()
+
+    async def run(self) -> dict[str, Any]:
+        """Carry frames, and return the problem with which the node ends the line. Raises if it just breaks."""
+        helpers = [asyncio.create_task(self._write()), asyncio.create_task(self._listen())]
+        try:
+            return await self._read()
+        finally:
+            for helper in helpers:
+                helper.cancel()
+            self.is_lost = True
+            self._ready.set()
+            for receiver in self.receivers.copy().values():
+                receiver(None)
+
+    async def _read(self) -> dict[str, Any]:
+        parts: list[str] = []
+        while True:
+            text = await self._socket.recv(decode=True)
+            self._silent_beats = 0
+            if text.startswith(("+", "=")):
+                parts.append(text[1:])
+                if text[0] == "+":
+                    continue
+                text, parts = "".join(parts), []
+            # Callers decode their own replies, so a value that Python cannot hold fails only its request.
+            head = _REPLY.match(text)
+            frame: dict[str, Any] = {"id": int(head[1])} if head else json.loads(text)
+            if head or ("id" in frame and frame["type"] in ("item", "end", "error")):
+                if receiver := self.receivers.get(frame["id"]):
+                    receiver(text)
+            elif frame["type"] == "ready":
+                self.terms = frame
+                self._ready.set()
+            elif frame["type"] == "error":
+                return dict(frame["error"])
+
+    async def _write(self) -> None:
+        with suppress(ConnectionClosed):  # The reader reports it.
+            while await self._has_frames.wait():
+                self._has_frames.clear()
+                while self._outbox:
+                    frame = self._outbox.popleft()
+                    # Pongs can pass between fragments.
+                    parts = (
+                        frame if len(frame) <= _PART else (frame[at : at + _PART] for at in range(0, len(frame), _PART))
+                    )
+                    await self._socket.send(parts, text=True)
+
+    async def _listen(self) -> None:
+        # Beats and not time, so that a process that was frozen first reads what has arrived.
+        while self._silent_beats <= 4:
+            await asyncio.sleep(self.terms["heartbeatMs"] / 2000)
+            self._silent_beats += 1
+        self._socket.transport.abort()

@@ -1,0 +1,290 @@
+"""Carries requests across lines: what is sent again, and when a caller stops waiting. Any event loop may call it."""
+
+import asyncio
+import itertools
+import json
+import re
+import secrets
+from collections import deque
+from collections.abc import AsyncGenerator
+from math import inf
+from time import monotonic, time
+from typing import Any, Literal
+from weakref import WeakValueDictionary
+
+from ._background import post
+from ._connection import Connection, pauses
+from ._fields import Duration, seconds
+from ._line import Line
+from ._resuming import POSITIONS, Fields
+from ._values import dumps, loads
+from .errors import (
+    InvalidArgumentError,
+    NotDeliveredError,
+    NotFoundError,
+    PayloadTooLargeError,
+    QuorateError,
+    RateLimitedError,
+    StoppedError,
+    TimedOutError,
+    UnknownOutcomeError,
+    from_problem,
+)
+
+# A read that is missing here only gets a key, which the node ignores.
+_READS = re.compile(r"/(get|list|info|status|result|attach|show|steps|input|questions)$")
+_ids = itertools.count(1)
+
+
+class _Lane(asyncio.Lock):
+    failures = 0
+
+
+class Requests:
+    def __init__(self, connection: Connection, offline_seconds: float) -> None:
+        self.connection = connection
+        self.offline_seconds = offline_seconds
+        self._key_prefix = secrets.token_urlsafe(16)
+        self._lanes: WeakValueDictionary[object, _Lane] = WeakValueDictionary()
+
+    async def connected(self, *, patient: bool = False) -> None:
+        """Wait for a line. If `patient`, wait through any outage, once there has been one."""
+        await _Exchange(self, "", is_write=False, is_patient=patient).connected()
+
+    async def ask(
+        self,
+        route: str,
+        fields: Fields,
+        *,
+        timeout: Duration | None = None,
+        key: str | None = None,
+        repeat: Literal["keyed", "freely", "never"] = "keyed",
+        lane: tuple[str, ...] | None = None,
+    ) -> Any:
+        """Return the one reply of a route.
+
+        `repeat` says how a write is sent again after a lost line, and only "keyed" sends a key.
+        The requests of one `lane` take turns.
+        """
+        is_write = repeat == "never" or (repeat == "keyed" and not _READS.search(route))
+        exchange = _Exchange(self, route, is_write=is_write, is_patient=route.endswith("/result"), timeout=timeout)
+        if key is None and is_write and repeat == "keyed":
+            key = f"{self._key_prefix}-{exchange.id}"
+        # A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
+        if route == "agents/call" and key is not None:
+            fields, key = {"key": key, **fields}, None
+        args = dumps(fields)
+        if lane is None:
+            return await exchange.answer(args, key, repeats=repeat != "never")
+        turn = self._lanes.setdefault((asyncio.get_running_loop(), lane), _Lane())
+        failures = turn.failures
+        try:
+            async with turn:
+                if route == "streams/append" and turn.failures != failures:
+                    text = "An earlier item has failed, so this one was not sent. Append again from that one on."
+                    raise NotDeliveredError(text, {"reason": "cancelled"})
+                return await exchange.answer(args, key, repeats=repeat != "never")
+        except BaseException:
+            turn.failures += 1
+            raise
+
+    async def find(self, route: str, fields: Fields) -> Any:
+        """Like `ask`, with None for what does not exist."""
+        try:
+            return await self.ask(route, fields)
+        except NotFoundError:
+            return None
+
+    async def loop(self, route: str, fields: Fields) -> AsyncGenerator[Any, None]:
+        """Yield the replies of a route. One without a position raises `UnknownOutcomeError` when its line is lost."""
+        position = POSITIONS[route](fields) if route in POSITIONS else None
+        exchange = _Exchange(self, route, is_write=not position, is_patient=bool(position))
+        was_open = not self.connection.is_closed
+        try:
+            while True:
+                await exchange.send(dumps(fields))
+                while (reply := await exchange.next()) and reply["type"] == "item":
+                    if not position or position.is_new(reply["value"]):
+                        yield reply.get("value")
+                if reply and reply["type"] == "end":
+                    if "value" in reply:
+                        yield reply["value"]
+                    return
+                if not position:
+                    raise from_problem(reply["error"]) if reply else _unknown(route, "The connection was lost.")
+                await exchange.recover(reply)
+                fields = position.resume()
+        except StoppedError as error:
+            if error.reason != "closed" or not was_open:
+                raise
+        finally:
+            exchange.end()
+
+
+def _unknown(route: str, why: str, reason: str | None = "offline") -> QuorateError:
+    return UnknownOutcomeError(
+        f"'{route}' may have had its effect: find out before you repeat it. {why}", {"reason": reason}
+    )
+
+
+class _Exchange:
+    """One request, however often it is sent. Each of its waits ends with its deadline and with the connection."""
+
+    def __init__(
+        self, requests: Requests, route: str, *, is_write: bool, is_patient: bool, timeout: Duration | None = None
+    ) -> None:
+        self.id = next(_ids)
+        self._connection = requests.connection
+        self._offline_seconds = requests.offline_seconds
+        self._route = route
+        self._is_write = is_write
+        self._is_patient = is_patient
+        self._began = monotonic()
+        self._timeout = inf if timeout is None else seconds(timeout)
+        self._loop = asyncio.get_running_loop()
+        self._line: Line | None = None
+        self._replies: deque[str | None] = deque()  # Credit bounds their number.
+        self._waiter: asyncio.Future[None] | None = None
+        self._first_sent: float | None = None
+        self._limited_since = inf
+        self._was_lost = False
+        self._pauses = pauses(2)
+        self._connection.start()
+
+    async def answer(self, args: str, key: str | None, *, repeats: bool) -> Any:
+        try:
+            while True:
+                is_again = self._was_lost and self._route == "agents/call"
+                await self.send(args[:-1] + ',"again":true}' if is_again else args, key)
+                reply = await self.next()
+                if reply and reply["type"] == "end":
+                    return reply.get("value")
+                if reply and reply["type"] == "item":
+                    raise InvalidArgumentError(f"'{self._route}' has several replies. Use subscribe.")
+                if not reply and not repeats:
+                    raise _unknown(self._route, "The connection was lost.")
+                await self.recover(reply)
+        finally:
+            self.end()
+
+    async def connected(self) -> Line:
+        connection = self._connection
+        connection.listeners.add(self._notify)
+        try:
+            while not connection.is_closed:
+                line = connection.line
+                if line and not line.is_lost:
+                    return line
+                until = max(self._began, connection.offline_since) + self._offline_seconds
+                if self._is_patient and line:
+                    until = inf
+                if connection.seems_wrong or monotonic() >= until:
+                    break
+                await self._change(until)
+            raise self._outcome(connection.error)
+        finally:
+            connection.listeners.discard(self._notify)
+
+    async def send(self, args: str, key: str | None = None) -> None:
+        keyed = "" if key is None else f'"key":{json.dumps(key)},'
+        frame = f'{{"type":"request","id":{self.id},"op":{json.dumps(self._route)},{keyed}"args":{args}}}'.encode()
+        while self._line is None:
+            line = await self.connected()
+            # The node would close the line, and so disturb the other requests.
+            if len(frame) > (limit := line.terms["maxBytes"]):
+                text = f"This request is too large: its token allows {limit} bytes. Send less, or raise 'maxBytes'."
+                raise self._outcome(PayloadTooLargeError(text, {"limit": limit}))
+            # By the wall clock, which also runs while a laptop sleeps.
+            if (
+                self._is_write
+                and self._first_sent
+                and time() - self._first_sent > line.terms["keepKeysMs"] / 1000 * 0.9
+            ):
+                raise _unknown(self._route, "It is too old to be sent again.")
+            self._open(line, frame)
+
+    def _open(self, line: Line, frame: bytes) -> None:
+        # A queue for each attempt, so that the loss of an earlier line is not taken for that of this one.
+        replies = self._replies = deque()
+
+        def receive(reply: str | None) -> None:
+            replies.append(reply)
+            self._notify()
+
+        if line.open(self.id, frame, receive):
+            self._line = line
+            self._first_sent = self._first_sent or time()
+
+    async def next(self) -> Fields | None:
+        """Return the next frame, or None if the line is lost."""
+        while not self._replies:
+            await self._change()
+        text = self._replies.popleft()
+        reply: Fields | None = None if text is None else loads(text)
+        if reply and reply["type"] == "item":
+            self._was_lost = False
+            if reply.get("credit"):
+                self._say("credit")
+        else:
+            self._leave()
+        return reply
+
+    async def recover(self, reply: Fields | None) -> None:
+        """Return when the request may be sent again after this reply, or raise its error."""
+        if reply is None:
+            self._was_lost = True
+            return
+        error = from_problem(reply["error"])
+        is_limited = isinstance(error, RateLimitedError)
+        # Open watches do not end by themselves. But after a reconnect, those of the lost line may still count.
+        passes = error.reason == "client-limit" and not (self._is_patient and error.data.get("limit") == "openRequests")
+        if is_limited and (self._was_lost or passes):
+            if not self._was_lost:
+                self._first_sent = None
+            self._limited_since = min(self._limited_since, monotonic())
+            if not self._is_patient and monotonic() - self._limited_since > self._offline_seconds:
+                raise self._outcome(error)
+        elif error.reason != ("unread" if is_limited else "in-flight"):
+            raise error
+        until = monotonic() + next(self._pauses)
+        while monotonic() < until:
+            await self._change(until)
+
+    def end(self) -> None:
+        self._say("cancel")
+        self._leave()
+
+    def _leave(self) -> None:
+        if self._line:
+            del self._line.receivers[self.id]
+            self._line = None
+
+    def _say(self, word: str) -> None:
+        if self._line:
+            self._line.send(f'{{"type":"{word}","id":{self.id}}}'.encode())
+
+    def _outcome(self, error: QuorateError) -> QuorateError:
+        """An error must not say that nothing was done, once a write is on its way."""
+        return _unknown(self._route, str(error), error.reason) if self._is_write and self._first_sent else error
+
+    async def _change(self, until: float = inf) -> None:
+        # Checked before the wait and not after it, so a reply that came while the loop was blocked still counts.
+        deadline = self._began + self._timeout
+        if monotonic() >= deadline:
+            text = f"There was no reply within {self._timeout:g} s. A higher timeout waits longer."
+            raise self._outcome(TimedOutError(text, {"reason": "deadline", "afterMs": self._timeout * 1000}))
+        until = min(until, deadline)
+        timer = None if until == inf else self._loop.call_later(until - monotonic(), self._wake)
+        self._waiter = self._loop.create_future()
+        try:
+            await self._waiter
+        finally:
+            if timer:
+                timer.cancel()
+
+    def _notify(self) -> None:
+        post(self._loop, self._wake)
+
+    def _wake(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)

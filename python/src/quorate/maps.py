@@ -1,0 +1,81 @@
+"""Maps that all nodes share."""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Generic
+
+from ._fields import T, given, typed
+from ._requests import Requests
+from .errors import NotFoundError
+
+
+@dataclass(frozen=True)
+class Entry(Generic[T]):
+    """A value, with the version to pass as `if_version`."""
+
+    key: str
+    value: T
+    version: int
+
+
+@dataclass(frozen=True)
+class Change(Generic[T]):
+    """The new value of a key, or its deletion."""
+
+    key: str
+    value: T | None
+    version: int
+    deleted: bool
+
+
+class Map(Generic[T]):
+    """Entries on which the validators agree. Get one from `mesh.map`."""
+
+    def __init__(self, requests: Requests, name: str, of: type[T] | None) -> None:
+        self.name = name
+        self._requests = requests
+        self._of = of
+
+    async def get(self, key: str, default: T | None = None) -> T | None:
+        """Return the value, or `default` if there is none."""
+        entry = await self.entry(key)
+        return entry.value if entry else default
+
+    async def entry(self, key: str) -> Entry[T] | None:
+        """Return the value with its version."""
+        found = await self._requests.find("map/get", {"map": self.name, "key": key})
+        return Entry(key, typed(found.get("value"), self._of), found["version"]) if found else None
+
+    async def set(self, key: str, value: T, *, if_version: int | None = None) -> int:
+        """Return the new version. Raises `ConflictError` unless the entry has `if_version`, where 0 means absent."""
+        fields = {"map": self.name, "key": key, "value": value, **given(ifVersion=if_version)}
+        return int((await self._requests.ask("map/set", fields, lane=("map", self.name, key)))["version"])
+
+    async def delete(self, key: str, *, if_version: int | None = None) -> bool:
+        """Return whether the entry existed."""
+        try:
+            await self._requests.ask(
+                "map/delete", given(map=self.name, key=key, ifVersion=if_version), lane=("map", self.name, key)
+            )
+        except NotFoundError:
+            return False
+        return True
+
+    async def entries(self, *, prefix: str = "", limit: int | None = None) -> AsyncGenerator[Entry[T], None]:
+        """Yield the entries in the order of their keys."""
+        for one in await self._requests.ask("map/list", given(map=self.name, prefix=prefix or None, limit=limit)):
+            if not one.get("omittedBytes"):
+                yield Entry(one["key"], typed(one.get("value"), self._of), one["version"])
+            elif entry := await self.entry(one["key"]):
+                yield entry
+
+    async def watch(self, key: str | None = None, *, prefix: str = "") -> AsyncGenerator[Change[T], None]:
+        """Yield the present entries, and then each change."""
+        async with aclosing(
+            self._requests.loop("map/watch", given(map=self.name, prefix=key or prefix or None))
+        ) as changes:
+            async for one in changes:
+                if key in (None, one["key"]):
+                    value = None if one["deleted"] else typed(one.get("value"), self._of)
+                    yield Change(one["key"], value, one["version"], one["deleted"])
