@@ -92,7 +92,7 @@ export function useChatHistory(
   return { isLoaded: loaded === transport, error: connection.error ?? error };
 }
 
-/** `useChat` hides `resumeStreamIsReplay` from the SDK, which would add the replay to an answer with a call under way. */
+/** An SDK that does not heed `resumeStreamIsReplay` would add the replay to an answer with a call under way. */
 function beforeReplay(messages: UIMessage[]): UIMessage[] {
   const last = messages.at(-1);
   const goesOn = last?.parts.some(

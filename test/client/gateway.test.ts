@@ -46,8 +46,7 @@ it("takes none of the node's slots for HTTP", async () => {
   const sockets = serveClients(mesh);
   const web = await serveWeb({
     port: 0,
-    maxConnections: 3,
-    heartbeatMs: 600_000,
+    maxConnections: 2,
     sockets,
     routes: { '/': { answer: () => new Response('page') } },
   });
@@ -69,7 +68,7 @@ it('bounds the upgrades whose tokens are being checked', async () => {
 });
 
 it('keeps each subject within its limits', async () => {
-  const { mesh, url } = await served({ maxConnections: 2 });
+  const { mesh, url } = await served({ maxConnections: 3, heartbeatMs: 600_000 });
   const token = await grant(mesh, {
     limits: { connections: 2, openRequests: 1, maxBytes: 1_024, requestsPerSecond: 1 },
   });
