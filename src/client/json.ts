@@ -1,4 +1,5 @@
 /** The JSON form of control/json-form.ts with web APIs only. It trusts what it reads, since that comes from its server. */
+import { notedField, noteField } from '../base/encoding/notes.ts';
 import { explained, refuseBuiltIn, Unsupported, within } from '../base/encoding/unsupported.ts';
 import { type ErrorCode, isQuorateError, QuorateError } from '../base/errors.ts';
 import type { Thrown } from '../base/thrown.ts';
@@ -20,12 +21,13 @@ const readers = new Map<unknown, (json: never) => unknown>(
 
 export function read(text: string): unknown {
   const json: unknown = JSON.parse(text);
-  return text.includes('"$') ? untagged(json) : json;
+  return text.includes('"$') || text.includes(noteField) ? untagged(json) : json;
 }
 
 function untagged(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json;
   if (Array.isArray(json)) return json.map(untagged);
+  if (noteField in json && notedField in json) return untagged(json[notedField]);
   const names = Object.keys(json);
   const reader = names.length === 1 && readers.get(names[0]);
   return reader ? reader(Object.values(json)[0] as never) : withinFields(json as Fields);

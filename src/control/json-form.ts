@@ -5,6 +5,7 @@
  */
 import * as v from 'valibot';
 import { collide } from '../base/encoding/map-keys.ts';
+import { noted, notedField, noteField, noteOf } from '../base/encoding/notes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import { maxDepth, type Value } from '../base/value.ts';
@@ -15,6 +16,8 @@ type Inner = (json: unknown) => unknown;
 
 export const isFields = (json: unknown): json is Fields =>
   typeof json === 'object' && json !== null && Object.getPrototypeOf(json) === Object.prototype;
+
+const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
 
 const matches = (json: unknown, pattern: RegExp): json is string => typeof json === 'string' && pattern.test(json);
 const isPair = (json: unknown): json is [unknown, unknown] => Array.isArray(json) && json.length === 2;
@@ -103,8 +106,35 @@ function tagOf(fields: Fields): string | undefined {
 export function tagged(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) };
   if (typeof value === 'number' && !Number.isFinite(value)) return { $number: String(value) };
-  if (Object.is(value, -0)) return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON('-0');
+  if (Object.is(value, -0)) return rawJSON('-0');
   if (typeof value !== 'object' || value === null) return value;
+  const note = noteOf(value);
+  return note === undefined ? taggedObject(value) : withNoteShown(value, note);
+}
+
+/** Says in plain JSON what that can say: `1.0` for a float, and a time with all its digits and its offset. */
+function withNoteShown(value: object, { type, time, floats }: Fields): unknown {
+  const json = taggedObject(value);
+  if (value instanceof Date) {
+    return dateIn(time)?.getTime() === value.getTime()
+      ? { $date: time }
+      : { [notedField]: json, [noteField]: tagged({ time }) };
+  }
+  const places = new Set(Array.isArray(floats) && !collide(floats) ? floats : []);
+  const shown = (part: unknown, place: unknown): unknown =>
+    Number.isSafeInteger(part) && places.has(place) ? rawJSON(`${part}.0`) : part;
+  if (Array.isArray(json)) {
+    return typeof type === 'string' ? { [notedField]: json.map(shown), [noteField]: { type } } : json.map(shown);
+  }
+  const { $map, $object } = json as { $map: unknown[][]; $object: Fields };
+  if (value instanceof Map)
+    return { $map: $map.map((pair, at) => pair.map((part, side) => shown(part, 2 * at + side))) };
+  const all = (fields: Fields): Fields =>
+    Object.fromEntries(Object.entries(fields).map(([name, part]) => [name, shown(part, name)]));
+  return tagOf(value as Fields) === undefined ? all(json as Fields) : { $object: all($object) };
+}
+
+function taggedObject(value: object): unknown {
   if (Array.isArray(value)) {
     const items = value.map(tagged);
     return items.every((item, at) => item === value[at]) ? value : items;
@@ -164,7 +194,10 @@ function untaggedAt(json: unknown, depth: number): unknown {
     for (let at = 0; at < json.length; at++) if (typeof json[at] === 'object') json[at] = inner(json[at]);
     return json;
   }
-  if (tag === undefined) return changeFields(json as Fields, inner);
+  if (tag === undefined) {
+    const fields = changeFields(json as Fields, inner);
+    return noteField in fields ? noted(fields as Record<string, Value>) : fields;
+  }
   const value = tags[tag]?.read((json as Fields)[tag], inner);
   if (value !== undefined) return value;
   const message = `"${tag}" must hold ${tags[tag]?.holds}. To send an object with only that field, wrap it: {"$object": {"${tag}": …}}.`;

@@ -34,6 +34,8 @@ export interface Raise {
   error(thrown: Value): Value;
   /** Gets a record that has `gettersField`. */
   instance(record: Fields): Value;
+  /** Gets a record that has `noteField`. */
+  noted?(record: Fields): Value;
 }
 
 /** An error takes as much time and memory as this many other items. */

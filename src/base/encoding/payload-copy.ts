@@ -8,6 +8,7 @@ import { isError } from '../thrown-fields.ts';
 import { maxDepth, type Value } from '../value.ts';
 import { EncodedError, type Fields, gettersField, type Lower, type Raise } from './extensions.ts';
 import { getterNames, readGetters, withGetters } from './getters.ts';
+import { noted, noteOf, withNote } from './notes.ts';
 import { copyNamed, copyFields as copyOwnFields } from './numbered-fields.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
@@ -21,7 +22,7 @@ export function copyPayload(value: unknown): unknown {
 }
 
 function copy(value: unknown, depth: number): unknown {
-  if (typeof value === 'object') return value === null ? null : copyObject(value, depth);
+  if (typeof value === 'object') return value === null ? null : withNote(copyObject(value, depth), noteOf(value));
   if (typeof value === 'function' || typeof value === 'symbol') throw new Unsupported(`a ${typeof value}`);
   // It is encoded in a tag, which is a level.
   if (typeof value === 'bigint' && depth > maxDepth) throw new Unsupported();
@@ -125,4 +126,5 @@ export const lower: Lower = (instance, depth) => {
 export const raise: Raise = {
   error: (thrown) => reviveThrown(thrown as Thrown) as unknown as Value,
   instance: withGetters,
+  noted,
 };

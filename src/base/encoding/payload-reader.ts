@@ -15,6 +15,7 @@ import { copyBytes } from './copy-bytes.ts';
 import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
 import { KeyCache } from './key-cache.ts';
 import { collide } from './map-keys.ts';
+import { noteField } from './notes.ts';
 import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
 import { asciiText, shortText } from './short-texts.ts';
 
@@ -360,6 +361,7 @@ export class PayloadReader {
     }
     const keys = Object.keys(record);
     if (keys.length !== index) throw new MalformedFrame('A field comes twice.');
+    if (this.#raise?.noted && keys.includes(noteField)) return this.#raise.noted(record);
     return this.#raise !== undefined && keys.includes(gettersField) ? this.#raise.instance(record) : record;
   }
 

@@ -10,6 +10,7 @@ import { maxDepth } from '../value.ts';
 import { halfOf, sortedKeys } from './canonical-forms.ts';
 import { copyBytes } from './copy-bytes.ts';
 import { EncodedError, extendedMark, type Lower, rebateFor, tags, weightOfError } from './extensions.ts';
+import { needsWrapper, notedField, noteField, noteOf } from './notes.ts';
 import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
@@ -302,11 +303,24 @@ export class PayloadWriter {
         return;
       case 'object':
         if (value === null) this.u8(0xf6);
+        else if (this.#lower && noteOf(value)) this.#noted(value, depth + 1);
         else this.#object(value, depth + 1);
         return;
       default:
         throw new Unsupported(`a ${typeof value}`);
     }
+  }
+
+  #noted(value: object, depth: number): void {
+    if (needsWrapper(value)) {
+      this.#items++;
+      this.#objects++;
+      this.u8(0xa2);
+      this.#string(notedField);
+      this.#object(value, depth + 1);
+      this.#string(noteField);
+      this.#item(noteOf(value), depth);
+    } else this.#object({ ...value, [noteField]: noteOf(value) }, depth);
   }
 
   #object(value: object, depth: number): void {

@@ -1,0 +1,354 @@
+"""Values in their JSON form (docs/values.md).
+
+Each value travels as what is natural in TypeScript. What that would lose is in a *note*, which
+nodes keep out of sight: that a list is a set, which numbers in it are floats, the zone of a time.
+A bare whole float has nothing to carry a note; see `Exact`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import math
+import re
+from base64 import b64decode, b64encode
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from inspect import isawaitable
+from pathlib import Path, PurePath
+from typing import Any
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+from .errors import QuorateError, RemoteError, UnsupportedValueError, from_thrown
+
+_NOTE, _VALUE, _EXACT = "quorate.note", "quorate.value", "quorate.python"
+_SAFE = 2**53 - 1
+_TOO_LONG = 10**10_000
+# The node checks the 64 levels of a value. This ends cycles, and leaves room for a frame.
+_MAX_DEPTH = 72
+_HALF = re.compile("[\ud800-\udfff]")
+_HALVES = re.compile("[\ud800-\udbff][\udc00-\udfff]")
+_DURATION = re.compile(r"(-?)PT(\d+(?:\.\d+)?)S")
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MILLISECOND, _MICROSECOND = timedelta(milliseconds=1), timedelta(microseconds=1)
+_COLLECTIONS: dict[str, Any] = {"tuple": tuple, "set": set, "frozenset": frozenset}
+
+
+def _duration(text: str) -> timedelta:
+    match = _DURATION.fullmatch(text)
+    if match is None:
+        raise ValueError(text)
+    return int(Decimal(match[1] + match[2]) * 10**6) * _MICROSECOND
+
+
+TEXTS: dict[type, Callable[[str], Any]] = {
+    UUID: UUID,
+    Decimal: Decimal,
+    Path: Path,
+    PurePath: PurePath,
+    date: date.fromisoformat,
+    time: time.fromisoformat,
+    timedelta: _duration,
+}
+"""The types that travel as text, and how to read them."""
+_EXACTS = {kind.__name__: read for kind, read in {**TEXTS, float: float}.items()}
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Exact:
+    """Wraps a value that only Python reads, such as the result of a step.
+
+    `loads` returns the value itself, with a bare float and the `TEXTS` intact.
+    """
+
+    value: object
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Foreign:
+    """What Python has no value for, such as an invalid Date. It is sent on as it came."""
+
+    json: Any
+
+
+class Refusal(Exception):
+    """Collects the path to a bad part of a value while it unwinds."""
+
+    path = ""
+
+    def at(self, place: object) -> Refusal:
+        is_name = isinstance(place, str) and place.isidentifier()
+        self.path = (f".{place}" if is_name else f"[{place!r:.64}]") + self.path
+        return self
+
+    @property
+    def where(self) -> str:
+        return self.path.removeprefix(".")[:200]
+
+
+_encode = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
+
+
+def dumps(value: object) -> str:
+    """Write a value. Raises `UNSUPPORTED_VALUE`, which names the field."""
+    try:
+        text = _encode(_lower(value, 0, False))
+        if text.isascii() or not _HALF.search(text):
+            return text
+        if _HALVES.search(text):
+            raise Refusal(
+                "has two surrogates in a row, which would arrive as one character. "
+                "Join them with text.encode('utf-16', 'surrogatepass').decode('utf-16')"
+            )
+    except Refusal as refusal:
+        message = f"This value cannot be sent or stored: {refusal.where or 'it'} {refusal}."
+        raise UnsupportedValueError(message, {"path": refusal.where}) from None
+    return text.encode(errors="backslashreplace").decode()
+
+
+def _lower(value: Any, depth: int, exact: bool) -> Any:
+    kind = type(value)
+    if kind is str or kind is bool or value is None:
+        return value
+    if kind is int:
+        if -_SAFE <= value <= _SAFE:
+            return value
+        if abs(value) >= _TOO_LONG:
+            raise Refusal("has more than 10,000 digits. Send its to_bytes()")
+        return {"$bigint": str(Decimal(value))}  # str(int) stops at 4,300 digits.
+    if kind is float:
+        return value if math.isfinite(value) else {"$number": _encode(value)}
+    if depth > _MAX_DEPTH:
+        raise Refusal("nests deeper than 64 levels, or contains itself. Flatten it")
+    if kind is dict:
+        return _lower_dict(value, depth, exact)
+    if kind is list or kind is tuple or kind is set or kind is frozenset:
+        items = _lower_all(enumerate(value), depth, exact)
+        if kind is set or kind is frozenset:
+            # The order of a set differs between processes, and equal inputs must look equal.
+            items.sort(key=lambda item: (0, item) if type(item) is int else (1, _encode(item)))
+        return _noted(items, None if kind is list else kind.__name__, _floats(enumerate(items)))
+    return _lower_instance(value, depth, exact)
+
+
+def _lower_all(parts: Iterable[tuple[Any, Any]], depth: int, exact: bool) -> list[Any]:
+    items = []
+    for place, part in parts:
+        try:
+            items.append(part if type(part) is str else _lower(part, depth + 1, exact))
+        except Refusal as refusal:
+            raise refusal.at(place) from None
+    return items
+
+
+def _floats(parts: Iterable[tuple[Any, Any]]) -> list[Any]:
+    return [place for place, part in parts if type(part) is float and part.is_integer()]
+
+
+def _noted(plain: Any, kind: str | None, floats: list[Any]) -> Any:
+    note: dict[str, Any] = {"type": kind} if kind else {}
+    if floats:
+        note["floats"] = floats
+    return {_VALUE: plain, _NOTE: note} if note else plain
+
+
+def _lower_dict(value: dict[Any, Any], depth: int, exact: bool) -> Any:
+    fields, floats = {}, []
+    for name in value:
+        if type(name) is not str:
+            return _lower_map(value, depth, exact)
+    for name, part in value.items():
+        if type(part) is not str:
+            try:
+                part = _lower(part, depth + 1, exact)
+            except Refusal as refusal:
+                raise refusal.at(name) from None
+            if type(part) is float and part.is_integer():
+                floats.append(name)
+        fields[name] = part
+    if _NOTE in fields or _VALUE in fields or _EXACT in fields:
+        raise Refusal("has a key that begins with 'quorate.', which is reserved. Rename it")
+    if floats:
+        fields[_NOTE] = {"floats": sorted(floats)}
+    return {"$object": fields} if len(fields) == 1 and name in _TAGS else fields
+
+
+def _lower_map(value: dict[Any, Any], depth: int, exact: bool) -> Any:
+    keys = _lower_all(((key, key) for key in value), depth, exact)
+    if all(type(key) is str for key in keys) and len(set(keys)) == len(keys):
+        return _lower_dict(dict(zip(keys, value.values(), strict=True)), depth, exact)
+    pairs = list(zip(keys, _lower_all(value.items(), depth, exact), strict=True))
+    return _noted({"$map": pairs}, None, _floats(enumerate(p for pair in pairs for p in pair)))
+
+
+def _lower_instance(value: Any, depth: int, exact: bool) -> Any:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return {"$bytes": b64encode(bytes(value)).decode()}
+    if isinstance(value, Exact):
+        inner = _lower(value.value, depth, True)
+        return {_EXACT: ["float", repr(inner)]} if _floats([(0, inner)]) else inner
+    if isinstance(value, Foreign):
+        return value.json
+    if isinstance(value, datetime):
+        return _lower_datetime(value)
+    if isinstance(value, BaseException):
+        return {"$error": _lower(_thrown(value), depth, False)}
+    for kind in TEXTS:
+        if isinstance(value, kind):
+            text = str(value)
+            if isinstance(value, timedelta):
+                seconds = Decimal(abs(value) // _MICROSECOND) / 10**6
+                text = f"{'-' * (value.days < 0)}PT{seconds:f}S"
+            return {_EXACT: [kind.__name__, text]} if exact else text
+    return _lower(_data_of(value), depth, exact)
+
+
+def _data_of(value: Any) -> Any:
+    kind = type(value)
+    package = kind.__module__.partition(".")[0]
+    if isinstance(value, Enum):
+        return value.value
+    if dataclasses.is_dataclass(kind):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(kind)}
+    if hasattr(kind, "model_dump"):
+        return value.model_dump(round_trip=True)
+    if package == "numpy" and hasattr(value, "dtype"):
+        # tolist() would turn times into bare integers, and keeps long doubles as they are.
+        if value.dtype.kind not in "biufUSOT" or value.dtype.char == "g":
+            raise Refusal(f"has the dtype {value.dtype}. Convert it with astype(float) or astype(str)")
+        return value.tolist()
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, list | deque):
+        return list(value)
+    if isinstance(value, str):
+        return str.__str__(value)
+    for base in (int, float, *_COLLECTIONS.values()):
+        if isinstance(value, base):
+            return base(value)
+    if package == "ipaddress" or hasattr(kind, "unicode_string"):  # The URLs of pydantic.
+        return str(value)
+    advice = "Send plain data, a dataclass or a pydantic model"
+    if isawaitable(value):
+        advice = "Await it first"
+    elif hasattr(kind, "tolist"):
+        advice = "Send its tolist()"
+    raise Refusal(f"is of the type {kind.__name__}. {advice}")
+
+
+def _instant(value: datetime) -> datetime:
+    """Return what a Date holds. A naive time counts as UTC, so that all machines agree."""
+    aware = value.replace(tzinfo=UTC) if value.utcoffset() is None else value
+    return _EPOCH + (aware - _EPOCH) // _MILLISECOND * _MILLISECOND
+
+
+def _lower_datetime(value: datetime) -> Any:
+    try:
+        plain = {"$date": _instant(value).isoformat(timespec="milliseconds")[:-6] + "Z"}
+    except OverflowError:
+        raise Refusal("is outside the years 1 to 9999 in UTC. Give it the zone UTC") from None
+    text = value.isoformat()
+    if isinstance(value.tzinfo, ZoneInfo) and value.tzinfo.key:
+        text += f"[{value.tzinfo.key}]"
+    is_date = text.endswith("+00:00") and value.microsecond % 1000 == 0
+    return plain if is_date else {_VALUE: plain, _NOTE: {"time": text}}
+
+
+def _thrown(error: BaseException, causes: int = 8) -> dict[str, Any]:
+    """Other attributes of an exception may hold credentials."""
+    thrown: dict[str, Any] = {"name": type(error).__name__, "message": str(error)}
+    if isinstance(error, QuorateError):
+        thrown |= {"name": "QuorateError", "data": error.data}
+    if isinstance(error, RemoteError):
+        thrown = {"name": error.name, "message": error.message, **({"fields": error.fields} if error.fields else {})}
+    if isinstance(code := getattr(error, "code", None), str):
+        thrown["code"] = code
+    if error.__cause__ and causes:
+        thrown["cause"] = _thrown(error.__cause__, causes - 1)
+    return thrown
+
+
+def _integer(digits: str) -> int | float:
+    """Large integers have a tag, so digits beyond the safe range stand for a double."""
+    number = int(digits)
+    return number if -_SAFE <= number <= _SAFE and digits != "-0" else float(digits)
+
+
+_decode = json.JSONDecoder(parse_int=_integer).decode
+
+
+def loads(text: str) -> Any:
+    """Read what a node or `dumps` has written."""
+    value = _decode(text)
+    return _raise(value) if '"$' in text or '"quorate.' in text else value
+
+
+def _raise(part: Any) -> Any:
+    if type(part) is list:
+        return [_raise(item) if type(item) in (list, dict) else item for item in part]
+    if type(part) is not dict:
+        return part
+    try:
+        if len(part) == 1:
+            [(name, content)] = part.items()
+            if name in _TAGS:
+                return _TAGS[name](content)
+        if _NOTE in part and _VALUE in part:
+            return _restored(_raise(part[_VALUE]), part[_NOTE])
+    except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError):
+        # Raising would fail the whole frame, whose request is not known yet.
+        return Foreign(part)
+    return _raise_fields(part)
+
+
+def _raise_fields(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: _raise(part) for name, part in fields.items() if name != _NOTE}
+
+
+def _raise_map(pairs: list[Any]) -> dict[Any, Any]:
+    entries = dict(_raise(pairs))
+    if len(entries) != len(pairs):
+        raise ValueError("Two keys are equal in Python, as True and 1 are.")
+    return entries
+
+
+def _restored(value: Any, note: dict[str, Any]) -> Any:
+    """Apply a note, unless TypeScript has changed the value so that it no longer fits."""
+    if type(value) is list and note.get("type") in _COLLECTIONS:
+        try:
+            items = _COLLECTIONS[note["type"]](value)
+        except TypeError:  # A set of dataclasses, which are dicts until they are converted.
+            return value
+        return items if len(items) == len(value) else value
+    if type(value) is datetime:
+        text, _, zone = note["time"].removesuffix("]").partition("[")
+        moment = datetime.fromisoformat(text)
+        if _instant(moment) == value:
+            return _in_zone(moment, zone) if zone else moment
+    return value
+
+
+def _in_zone(moment: datetime, name: str) -> datetime:
+    """Keep the bare offset if this machine lacks the zone, or has other rules for it."""
+    try:
+        zone = ZoneInfo(name)
+    except (LookupError, OSError):
+        return moment
+    zoned = (moment.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
+    return next((one for one in zoned if one.utcoffset() == moment.utcoffset()), moment)
+
+
+_TAGS: dict[str, Callable[[Any], Any]] = {
+    "$bytes": b64decode,
+    "$date": datetime.fromisoformat,
+    "$bigint": lambda digits: int(Decimal(digits)),
+    "$number": float,
+    "$map": _raise_map,
+    "$error": lambda thrown: from_thrown(_raise(thrown)),
+    "$object": _raise_fields,
+    _EXACT: lambda pair: _EXACTS[pair[0]](pair[1]),
+}
