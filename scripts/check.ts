@@ -49,6 +49,7 @@ const quick: readonly Check[] = [
     command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
   },
   { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
+  { name: 'python', what: 'ruff, mypy and pytest', command: ['node', 'scripts/check-python.ts'], usesBuild: true },
   {
     name: 'tests',
     what: 'vitest: units, contracts in one process, smoke tests',
@@ -66,6 +67,13 @@ const slow: readonly Check[] = [
     what: 'the package from a tarball and from git, as users get it',
     command: ['node', 'scripts/check-package.ts'],
     usesBuild: true,
+  },
+  {
+    name: 'python-slow',
+    what: 'pytest: killed processes, frameworks, and the package from a wheel and from git',
+    command: ['node', 'scripts/check-python.ts', '--slow'],
+    usesBuild: true,
+    after: ['package'],
   },
   { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
   {

@@ -74,7 +74,7 @@ def machine():
 def node():
     """The node that all tests share. Use `name` for what you keep in it."""
     with machine() as start:
-        yield start("--echo")
+        yield start("--echo", "--load", Path(__file__).with_name("application.mjs"))
 
 
 @pytest.fixture

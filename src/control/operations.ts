@@ -23,6 +23,7 @@ import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
+import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { status } from './operations/status.ts';
@@ -54,6 +55,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     watch,
     ...variables,
     ...infrastructure,
+    ...rateLimits,
   ],
   'Agreement:': [
     ...validators,

@@ -67,17 +67,11 @@ const frameTimeoutMs = 10_000;
 /** How often to check that the socket still exists. The system deletes its directory when the user logs out. */
 const lookEveryMs = 2_000;
 
-/**
- * Opens a control socket, so that `quorate` commands can reach this node. The socket closes when you stop the returned
- * server or the mesh. Throws `CONTROL_UNAVAILABLE` if the socket cannot be created.
- *
- * @example
- * const mesh = await createMesh({ mode: 'cluster' });
- * await using control = await serveControl(mesh); // `quorate members` now works against this process
- */
+/** `onUpgrade` takes over each connection that begins with an HTTP request, paused and unread. */
 export async function serveControl<Custom>(
   controlled: Mesh<Custom>,
   options: ControlOptions = {},
+  onUpgrade?: (socket: Socket) => void,
 ): Promise<ControlServer> {
   const mesh = controlled as unknown as Mesh; // The type of the application's custom fields is irrelevant here.
   refuseUnknown('serveControl', options, controlNames);
@@ -88,6 +82,7 @@ export async function serveControl<Custom>(
   const facts = gatherFacts(mesh, options);
   const sockets = new Set<Socket>();
   let refused = 0;
+  let upgraded = 0;
   const onRefused = (): void => {
     refused += 1;
   };
@@ -104,13 +99,22 @@ export async function serveControl<Custom>(
     maxReplyBytes,
   );
   const onConnection = (socket: Socket): void => {
-    if (sockets.size >= maxConnections) {
+    if (sockets.size - upgraded >= maxConnections) {
       onRefused();
       socket.destroy();
       return;
     }
     sockets.add(socket.once('close', () => sockets.delete(socket)));
-    new ControlConnection({ mesh, facts, ask }, socket, onRefused);
+    // A client may disconnect during a write. `close` follows and cleans up.
+    socket.on('error', () => socket.destroy());
+    socket.once('data', (first: Buffer) => {
+      socket.pause().unshift(first);
+      // As the length of a frame, these bytes would be far too much.
+      if (onUpgrade !== undefined && first.toString('latin1', 0, 10) === 'GET /v1/ws') {
+        upgraded += 1;
+        onUpgrade(socket.once('close', () => upgraded--));
+      } else new ControlConnection({ mesh, facts, ask }, socket.resume(), onRefused);
+    });
     socket.write(greeting);
   };
   const open = (at: string): Promise<Listener> => listenAt(at, { onConnection, onRefused });
@@ -192,8 +196,6 @@ class ControlConnection {
     this.#socket = socket;
     this.#onRefused = onRefused;
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    // A client may disconnect during a write. `close` follows and cleans up.
-    socket.on('error', () => socket.destroy());
     socket.once('close', () => {
       clearTimeout(this.#frameTimer);
       for (const request of this.#inFlight.values()) request.abort();

@@ -22,6 +22,7 @@ export function grantOf(user: string): AccessGrant {
     subject: user,
     limits: { requestsPerSecond: 1e6 },
     agents: [{ ...own, name: `chat/${user}` }],
+    rateLimits: [own],
     workflows: [own, { ...own, name: 'shared' }],
     tasks: [own, { name: 'shared', can: ['add', 'read', 'cancel', 'approve'] }],
     ...{ streams: [own], maps: [own], counters: [own], variables: [own], documents: [own], locks: [own] },
@@ -85,9 +86,11 @@ export function stateOf(
 /** Fields that name nothing, with a value where a request needs one. */
 const neutral: Record<string, unknown> = {
   ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
+  ...{ requestsPerSecond: 1e6, ms: 0 },
   ...{ wait: false, limit: 1, update: typed('x'), awareness: { $bytes: 'AA==' }, visit: 'v' },
 };
 const unused = [
+  ...['tokens', 'burst', 'total', 'per'],
   ...[
     'message',
     'result',

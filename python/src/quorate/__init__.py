@@ -1,5 +1,6 @@
 """Call and host the agents, tasks and workflows of a Quorate mesh. Begin with `connect`."""
 
+from .agents import AgentInfo, AgentRef, Agents, Answer, Method
 from .errors import (
     AlreadyExistsError,
     ConflictError,
@@ -24,11 +25,23 @@ from .errors import (
     UnsupportedValueError,
     WorkflowFailedError,
 )
+from .locks import Lock
 from .maps import Change, Entry, Map
 from .mesh import Mesh, connect
+from .runs import Run, RunStatus, Wait, Workflows
+from .settings import RateLimit, Variable
+from .streams import Stream, StreamEntry, StreamInfo, Streams
+from .tasks import Queue, TaskStatus
+
+# isort: split
+from . import sync  # It derives its classes from those above.
 
 __all__ = [
+    "AgentInfo",
+    "AgentRef",
+    "Agents",
     "AlreadyExistsError",
+    "Answer",
     "Change",
     "ConflictError",
     "Entry",
@@ -36,8 +49,10 @@ __all__ = [
     "HandlerFailedError",
     "InvalidArgumentError",
     "LimitExceededError",
+    "Lock",
     "Map",
     "Mesh",
+    "Method",
     "NoMatchError",
     "NoQuorumError",
     "NotDeliveredError",
@@ -45,14 +60,27 @@ __all__ = [
     "NotPermittedError",
     "OutOfRangeError",
     "PayloadTooLargeError",
+    "Queue",
     "QuorateError",
+    "RateLimit",
     "RateLimitedError",
     "RejectedError",
     "RemoteError",
+    "Run",
+    "RunStatus",
     "StoppedError",
+    "Stream",
+    "StreamEntry",
+    "StreamInfo",
+    "Streams",
+    "TaskStatus",
     "TimedOutError",
     "UnknownOutcomeError",
     "UnsupportedValueError",
+    "Variable",
+    "Wait",
     "WorkflowFailedError",
+    "Workflows",
     "connect",
+    "sync",
 ]

@@ -28,7 +28,7 @@ async def open_socket(url: str, token: str | None, **options: Any) -> ClientConn
     return await connect(
         url,
         subprotocols=[Subprotocol("quorate.v1")],
-        additional_headers={"Authorization": f"Bearer {token}"},
+        additional_headers={"Authorization": f"Bearer {token}"} if token else None,
         compression=None,
         ping_interval=None,
         open_timeout=None,

@@ -9,11 +9,18 @@ from typing import Any, Literal, Self
 
 from ._background import spawn
 from ._connection import Connection, Token
-from ._dialing import Addresses
-from ._fields import Duration, T, seconds
+from ._dialing import Addresses, Dialer
+from ._fields import Duration, T, given, seconds
+from ._local import LocalNodes
 from ._requests import Requests
+from .agents import Agents
 from .errors import InvalidArgumentError
+from .locks import Lock
 from .maps import Map
+from .runs import Workflows
+from .settings import RateLimit, Variable
+from .streams import Streams
+from .tasks import Queue
 
 
 class Mesh:
@@ -22,6 +29,9 @@ class Mesh:
     def __init__(self, requests: Requests) -> None:
         self._requests = requests
         self._connection = requests.connection
+        self.agents = Agents(requests)
+        self.workflows = Workflows(requests)
+        self.streams = Streams(requests)
 
     async def __aenter__(self) -> Self:
         try:
@@ -53,6 +63,61 @@ class Mesh:
         """Call the token function now, for a grant that has changed."""
         await asyncio.shield(asyncio.wrap_future(spawn(self._connection.renew())))
 
+    async def call(
+        self,
+        agent: str,
+        message: object = ...,
+        /,
+        *,
+        method: str | None = None,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+    ) -> T:
+        """Call an agent by its id, and return the reply as the type `returns`."""
+        return await self.agents.get(agent)[method](message, returns=returns, timeout=timeout)
+
+    def stream(
+        self,
+        agent: str,
+        message: object = ...,
+        /,
+        *,
+        method: str | None = None,
+        of: type[T] | None = None,
+        timeout: Duration | None = None,
+    ) -> AsyncGenerator[T, None]:
+        """Call an agent, and yield the items of its streamed reply."""
+        return self.agents.get(agent)[method].stream(message, of=of, timeout=timeout)
+
+    def tasks(self, name: str, *, returns: type[T] | None = None) -> Queue[T]:
+        """Return a queue of tasks."""
+        return Queue(self._requests, name, returns)
+
+    def lock(self, name: str, *, timeout: Duration | None = None, lease: Duration = 10) -> Lock:
+        """Return a lock for one block, which raises `TimedOutError` if the lock stays taken for `timeout`.
+
+        If this process dies, others get the lock after `lease`.
+        """
+        return Lock(self._requests, name, timeout, lease)
+
+    def variable(self, name: str, of: type[T] | None = None) -> Variable[T]:
+        """Return a variable that a member defines."""
+        return Variable(self._requests, name, of)
+
+    def rate_limit(
+        self,
+        name: str,
+        *,
+        per_second: float | None = None,
+        burst: int | None = None,
+        total: int | None = None,
+        per: Literal["hour", "day", "month"] | None = None,
+    ) -> RateLimit:
+        """Return a rate limit. Without options, the node must have it already."""
+        return RateLimit(
+            self._requests, given(name=name, requestsPerSecond=per_second, burst=burst, total=total, per=per)
+        )
+
     def map(self, name: str, of: type[T] | None = None) -> Map[T]:
         """Return a shared map, whose values are read as the type `of`."""
         return Map(self._requests, name, of)
@@ -76,6 +141,7 @@ def connect(
     url: str | Sequence[str] | None = None,
     *,
     token: Token | None = None,
+    mesh: str | None = None,
     offline_timeout: Duration = 30,
     ssl: SSLContext | None = None,
 ) -> Mesh:
@@ -84,12 +150,15 @@ def connect(
     Args:
         url: One or more nodes, tried in turn. Default: `QUORATE_URL`, else this user's node on this machine.
         token: A token, or a function that is asked for a new one in time. Default: `QUORATE_TOKEN`.
+        mesh: Which mesh of this machine, if there is no `url`. Default: the only one, else "default".
         offline_timeout: How long a request waits for a connection.
         ssl: For `wss` with your own certificate authority.
     """
     url = os.environ.get("QUORATE_URL") or None if url is None else url
     token = os.environ.get("QUORATE_TOKEN") or None if token is None else token
-    dialer = Addresses(url.split(",") if isinstance(url, str) else url or [], ssl)
+    dialer: Dialer = (
+        LocalNodes(mesh) if url is None else Addresses(url.split(",") if isinstance(url, str) else url, ssl)
+    )
     if url is not None and token is None:
         raise InvalidArgumentError("An address needs a token. Pass token=, or set QUORATE_TOKEN.")
     return Mesh(Requests(Connection(dialer, token), seconds(offline_timeout)))

@@ -20,6 +20,8 @@ export interface Verbs {
   documents: OfData;
   /** Locks by name, and claims by path. */
   locks: 'hold' | 'read' | 'manage';
+  /** Defining and pausing one need `manage`. */
+  rateLimits: 'use' | 'read' | 'manage';
 }
 
 export type Resource = keyof Verbs;
@@ -28,7 +30,7 @@ export type Resource = keyof Verbs;
 export type Permission<Of extends Resource = Resource> =
   | string
   | (({ readonly name: string } | { readonly prefix: string }) & {
-      /** Default: `read`, with the resource's `call`, `start`, `add`, `write` or `hold`. */
+      /** Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold` or `use`. */
       readonly can?: readonly Verbs[Of][];
       /** The methods that may be called. Default: all. */
       readonly methods?: Of extends 'agents' ? readonly string[] : never;

@@ -18,8 +18,9 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   variables: ofData,
   documents: ofData,
   locks: ['hold', 'read', 'manage'],
+  rateLimits: ['use', 'read', 'manage'],
 };
-const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'hold'];
+const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'hold', 'use'];
 
 export const defaultLimits: ClientLimits = {
   requestsPerSecond: 100,

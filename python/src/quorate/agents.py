@@ -1,0 +1,153 @@
+"""Calls to agents, in whatever language they are written."""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Any, Generic
+
+from ._fields import Duration, T, given, milliseconds, typed
+from ._requests import Requests
+from .errors import QuorateError, from_code
+from .runs import Run
+
+
+@dataclass(frozen=True)
+class AgentInfo:
+    """What a running agent says of itself."""
+
+    id: str
+    capabilities: list[str]
+    description: str | None
+    input_schema: dict[str, Any] | None
+
+
+@dataclass(frozen=True)
+class Answer(Generic[T]):
+    """The value or the error of one among several agents."""
+
+    agent: str
+    value: T | None
+    error: QuorateError | None
+
+
+class Method:
+    """A method of an agent. It takes one message, or none."""
+
+    def __init__(self, requests: Requests, target: dict[str, Any], name: str | None) -> None:
+        self._requests = requests
+        self._target = target
+        self._name = name
+
+    async def __call__(
+        self,
+        message: object = ...,
+        /,
+        *,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+        idempotency_key: str | None = None,
+    ) -> T:
+        """Return the reply. A durable method runs once for each `idempotency_key`, and others ignore that."""
+        reply = await self._requests.ask(
+            "agents/call", self._fields(message, timeout), timeout=timeout, key=idempotency_key
+        )
+        return typed(reply.get("result"), returns)
+
+    async def stream(
+        self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
+    ) -> AsyncGenerator[T, None]:
+        """Yield the items of a streamed reply."""
+        async with aclosing(self._requests.loop("agents/stream", self._fields(message, timeout))) as items:
+            async for item in items:
+                yield typed(item, of)
+
+    async def start(
+        self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
+    ) -> Run[T]:
+        """Start a durable method, and return once the call is stored."""
+        start = Method(self._requests, self._target, f"{self._name}.start")
+        return Run(self._requests, await start(message, idempotency_key=idempotency_key), returns)
+
+    async def attach(self, idempotency_key: str, *, returns: type[T] | None = None) -> Run[T]:
+        """Return the run of the durable call that has this key."""
+        run = await self._requests.ask("agents/attach", {**self._target, "method": self._name, "key": idempotency_key})
+        return Run(self._requests, run["id"], returns)
+
+    def _fields(self, message: object, timeout: Duration | None) -> dict[str, Any]:
+        sent: dict[str, object] = {"noMessage": True} if message is ... else {"message": message}
+        return {**self._target, **sent, **given(method=self._name, timeoutMs=milliseconds(timeout))}
+
+
+class AgentRef:
+    """An agent, whose methods are attributes. `agent["name"]` gives one with any name."""
+
+    __iter__ = None  # Python would try to count up with __getitem__.
+
+    def __init__(self, requests: Requests, target: dict[str, Any]) -> None:
+        self._requests = requests
+        self._target = target
+
+    def __repr__(self) -> str:
+        return f"AgentRef({self._target})"
+
+    def __getitem__(self, method: str | None) -> Method:
+        return Method(self._requests, self._target, method)
+
+    def __getattr__(self, method: str) -> Method:
+        if method.startswith("_"):
+            raise AttributeError(method)
+        return self[method]
+
+    async def __call__(
+        self, message: object = ..., /, *, returns: type[T] | None = None, timeout: Duration | None = None
+    ) -> T:
+        """Call an agent that is one function."""
+        return await self[None](message, returns=returns, timeout=timeout)
+
+
+class Agents:
+    """`mesh.agents`. Further `criteria` are those of docs/agents.md, such as `zone="eu"`."""
+
+    def __init__(self, requests: Requests) -> None:
+        self._requests = requests
+
+    def get(self, name: str, key: str | None = None) -> AgentRef:
+        """Return the agent with this id, or with this kind and key."""
+        return AgentRef(self._requests, {"agent": name if key is None else f"{name}/{key}"})
+
+    def with_capability(self, /, capability: str, **criteria: object) -> AgentRef:
+        """Return a handle that chooses the best matching agent for each call."""
+        return AgentRef(self._requests, {"where": {"capabilities": capability, **criteria}})
+
+    async def find(self, /, capability: str | None = None, **criteria: object) -> list[AgentInfo]:
+        """Return the running agents that match."""
+        found = await self._requests.ask("agents/list", {"where": given(capabilities=capability, **criteria)})
+        return [
+            AgentInfo(one["id"], one["capabilities"], one.get("description"), one.get("inputSchema")) for one in found
+        ]
+
+    async def call_all(
+        self,
+        /,
+        capability: str,
+        message: object = None,
+        *,
+        method: str | None = None,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+        **criteria: object,
+    ) -> AsyncGenerator[Answer[T], None]:
+        """Call all agents that match, and yield each answer as it comes."""
+        fields = given(where={"capabilities": capability, **criteria}, method=method, timeoutMs=milliseconds(timeout))
+        async with aclosing(self._requests.loop("agents/call-all", {**fields, "message": message})) as answers:
+            async for one in answers:
+                if one["ok"]:
+                    yield Answer(one["agent"], typed(one.get("value"), returns), None)
+                else:
+                    yield Answer(one["agent"], None, from_code(one["error"]["code"], one["error"]["message"]))
+
+    async def watch(self, kind: str, key: str, *, of: type[T] | None = None) -> AsyncGenerator[T, None]:
+        """Yield what an agent publishes of its state, and each change."""
+        async with aclosing(self._requests.loop("agents/watch", {"agent": f"{kind}/{key}"})) as changes:
+            async for change in changes:
+                yield typed(change.get("state"), of)

@@ -1,0 +1,120 @@
+"""Runs of workflows and of durable methods."""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Generic, Literal
+
+from ._fields import Duration, T, given, moment, typed
+from ._requests import Requests
+
+RunState = Literal["waiting", "running", "paused", "stuck", "undoing", "done", "failed", "cancelled"]
+
+
+@dataclass(frozen=True)
+class Wait:
+    """An event or approval for which a run waits."""
+
+    id: str
+    kind: Literal["event", "approval"]
+    name: str
+    question: Any
+
+
+@dataclass(frozen=True)
+class RunStatus:
+    """How far a run has come."""
+
+    id: str
+    workflow: str
+    state: RunState
+    reason: str | None
+    steps: int
+    waits_for: tuple[Wait, ...]
+    started_at: datetime
+    ended_at: datetime | None
+
+
+def _status_of(run: dict[str, Any]) -> RunStatus:
+    waits = tuple(Wait(one["id"], one["kind"], one["name"], one.get("question")) for one in run["waitsFor"])
+    started, ended = moment(run["startedAt"]), moment(run["endedAt"]) if run.get("endedAt") else None
+    return RunStatus(run["id"], run["workflow"], run["state"], run.get("reason"), run["steps"], waits, started, ended)
+
+
+class Run(Generic[T]):
+    """Work that goes on without its caller. `mesh.workflows.get(run.id)` finds it again."""
+
+    def __init__(self, requests: Requests, id: str, returns: type[T] | None) -> None:
+        self.id = id
+        self._requests = requests
+        self._returns = returns
+
+    def __repr__(self) -> str:
+        return f"Run({self.id!r})"
+
+    async def result(self, *, timeout: Duration | None = None) -> T:
+        """Wait for the end, through any outage. Raises `WorkflowFailedError`."""
+        reply = await self._requests.ask("workflows/result", {"id": self.id}, timeout=timeout)
+        return typed(reply.get("result"), self._returns)
+
+    async def status(self) -> RunStatus:
+        """Return the present status."""
+        return _status_of(await self._requests.ask("workflows/status", {"id": self.id}))
+
+    async def watch(self) -> AsyncGenerator[RunStatus, None]:
+        """Yield the status, and each change until the end."""
+        async with aclosing(self._requests.loop("workflows/watch", {"id": self.id})) as changes:
+            async for run in changes:
+                yield _status_of(run)
+
+    async def signal(self, event: str, value: object = None) -> None:
+        """Send an event to the run."""
+        await self._tell("signal", event=event, value=value)
+
+    async def approve(self, question: str | Wait, *, note: str | None = None) -> None:
+        """Say yes to an open question."""
+        await self._tell("approve", **given(name=getattr(question, "id", question), note=note))
+
+    async def reject(self, question: str | Wait, *, note: str | None = None) -> None:
+        """Say no to an open question."""
+        await self._tell("approve", **given(name=getattr(question, "id", question), note=note, reject=True))
+
+    async def cancel(self) -> None:
+        """End the run, and undo its steps."""
+        await self._tell("cancel")
+
+    async def _tell(self, word: str, **fields: object) -> None:
+        await self._requests.ask(f"workflows/{word}", {"id": self.id, **fields}, lane=("run", self.id))
+
+
+class Workflows:
+    """`mesh.workflows`."""
+
+    def __init__(self, requests: Requests) -> None:
+        self._requests = requests
+
+    async def start(
+        self, workflow: str, input: object = None, *, id: str | None = None, returns: type[T] | None = None
+    ) -> Run[T]:
+        """Start a run. The same `id` and input give the same run."""
+        run = await self._requests.ask("workflows/start", {"workflow": workflow, "input": input, **given(id=id)})
+        return self.get(run["id"], returns=returns)
+
+    def get(self, id: str, *, returns: type[T] | None = None) -> Run[T]:
+        """Return the handle of a run."""
+        return Run(self._requests, id, returns)
+
+    async def list(
+        self,
+        workflow: str | None = None,
+        *,
+        agent: str | None = None,
+        state: RunState | None = None,
+        limit: int | None = None,
+    ) -> list[RunStatus]:
+        """Return the runs of a workflow, or the durable calls of an agent."""
+        runs = await self._requests.ask(
+            "workflows/list", given(workflow=workflow, agent=agent, state=state, limit=limit)
+        )
+        return [_status_of(run) for run in runs]

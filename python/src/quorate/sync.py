@@ -1,0 +1,198 @@
+"""The blocking client, for scripts, threads and notebooks. It also works inside a running event loop."""
+
+from collections.abc import Sequence
+from ssl import SSLContext
+from typing import Any, Self
+
+import quorate as aio
+
+from ._blocking import Handle, blocking, giving, iterating, wait
+from ._connection import Token
+from ._fields import Duration, T
+
+
+class Map(Handle[aio.Map[T]]):
+    """The blocking `quorate.Map`."""
+
+    get = blocking(aio.Map[T].get)
+    entry = blocking(aio.Map[T].entry)
+    set = blocking(aio.Map[T].set)
+    delete = blocking(aio.Map[T].delete)
+    entries = iterating(aio.Map[T].entries)
+    watch = iterating(aio.Map[T].watch)
+
+
+class Queue(Handle[aio.Queue[T]]):
+    """The blocking `quorate.Queue`."""
+
+    add = blocking(aio.Queue[T].add)
+    result = blocking(aio.Queue[T].result)
+    get = blocking(aio.Queue[T].get)
+    answer = blocking(aio.Queue[T].answer)
+    cancel = blocking(aio.Queue[T].cancel)
+
+
+class Stream(Handle[aio.Stream[T]]):
+    """The blocking `quorate.Stream`."""
+
+    append = blocking(aio.Stream[T].append)
+    info = blocking(aio.Stream[T].info)
+    read = iterating(aio.Stream[T].read)
+    values = iterating(aio.Stream[T].values)
+    __iter__ = values
+
+
+class Streams(Handle[aio.Streams]):
+    """The blocking `quorate.Streams`."""
+
+    def get(self, name: str, of: type[T] | None = None) -> Stream[T]:
+        return Stream(self._inner.get(name, of=of))
+
+
+class Variable(Handle[aio.Variable[T]]):
+    """The blocking `quorate.Variable`."""
+
+    get = blocking(aio.Variable[T].get)
+    set = blocking(aio.Variable[T].set)
+    watch = iterating(aio.Variable[T].watch)
+
+
+class RateLimit(Handle[aio.RateLimit]):
+    """The blocking `quorate.RateLimit`."""
+
+    acquire = blocking(aio.RateLimit.acquire)
+    pause = blocking(aio.RateLimit.pause)
+
+
+class Run(Handle[aio.Run[T]]):
+    """The blocking `quorate.Run`."""
+
+    result = blocking(aio.Run[T].result)
+    status = blocking(aio.Run[T].status)
+    signal = blocking(aio.Run[T].signal)
+    approve = blocking(aio.Run[T].approve)
+    reject = blocking(aio.Run[T].reject)
+    cancel = blocking(aio.Run[T].cancel)
+    watch = iterating(aio.Run[T].watch)
+
+    @property
+    def id(self) -> str:
+        return self._inner.id
+
+
+class Workflows(Handle[aio.Workflows]):
+    """The blocking `quorate.Workflows`."""
+
+    list = blocking(aio.Workflows.list)
+    start = giving(Run[Any], aio.Workflows.start)
+    get = giving(Run[Any], aio.Workflows.get)
+
+
+class Method(Handle[aio.Method]):
+    """The blocking `quorate.Method`."""
+
+    __call__ = blocking(aio.Method.__call__)
+    stream = iterating(aio.Method.stream)
+    start = giving(Run[Any], aio.Method.start)
+    attach = giving(Run[Any], aio.Method.attach)
+
+
+class AgentRef(Handle[aio.AgentRef]):
+    """The blocking `quorate.AgentRef`."""
+
+    __call__ = blocking(aio.AgentRef.__call__)
+    __getitem__ = giving(Method, aio.AgentRef.__getitem__)
+    __iter__ = None
+
+    def __getattr__(self, method: str) -> Method:
+        if method.startswith("_"):
+            raise AttributeError(method)
+        return self[method]
+
+
+class Agents(Handle[aio.Agents]):
+    """The blocking `quorate.Agents`."""
+
+    find = blocking(aio.Agents.find)
+    call_all = iterating(aio.Agents.call_all)
+    watch = iterating(aio.Agents.watch)
+    get = giving(AgentRef, aio.Agents.get)
+    with_capability = giving(AgentRef, aio.Agents.with_capability)
+
+
+class Lock(Handle[aio.Lock]):
+    """The blocking `quorate.Lock`."""
+
+    __exit__ = blocking(aio.Lock.__aexit__)
+
+    def __enter__(self) -> Self:
+        wait(self._inner.__aenter__())
+        return self
+
+    def check(self) -> None:
+        """Raise `GrantLostError` unless the lock is held. The end of the block does so too."""
+        self._inner.check()
+
+    @property
+    def held(self) -> bool:
+        return self._inner.held
+
+    @property
+    def token(self) -> int:
+        return self._inner.token
+
+
+class Mesh(Handle[aio.Mesh]):
+    """The blocking `quorate.Mesh`."""
+
+    call = blocking(aio.Mesh.call)
+    request = blocking(aio.Mesh.request)
+    renew_token = blocking(aio.Mesh.renew_token)
+    close = blocking(aio.Mesh.close)
+    stream = iterating(aio.Mesh.stream)
+    subscribe = iterating(aio.Mesh.subscribe)
+    lock = giving(Lock, aio.Mesh.lock)
+    rate_limit = giving(RateLimit, aio.Mesh.rate_limit)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def status(self) -> str:
+        return self._inner.status
+
+    @property
+    def agents(self) -> Agents:
+        return Agents(self._inner.agents)
+
+    @property
+    def workflows(self) -> Workflows:
+        return Workflows(self._inner.workflows)
+
+    @property
+    def streams(self) -> Streams:
+        return Streams(self._inner.streams)
+
+    def map(self, name: str, of: type[T] | None = None) -> Map[T]:
+        return Map(self._inner.map(name, of=of))
+
+    def variable(self, name: str, of: type[T] | None = None) -> Variable[T]:
+        return Variable(self._inner.variable(name, of=of))
+
+    def tasks(self, name: str, *, returns: type[T] | None = None) -> Queue[T]:
+        return Queue(self._inner.tasks(name, returns=returns))
+
+
+def connect(
+    url: str | Sequence[str] | None = None,
+    *,
+    token: Token | None = None,
+    mesh: str | None = None,
+    offline_timeout: Duration = 30,
+    ssl: SSLContext | None = None,
+) -> Mesh:
+    """Like `quorate.connect`, and returns when it is connected. `with` is optional."""
+    return Mesh(wait(aio.connect(url, token=token, mesh=mesh, offline_timeout=offline_timeout, ssl=ssl).__aenter__()))

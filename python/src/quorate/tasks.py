@@ -1,0 +1,71 @@
+"""Queues of tasks that outlive their workers."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Generic, Literal
+
+from ._fields import Duration, T, given, milliseconds, typed
+from ._requests import Requests
+from .errors import NotFoundError
+
+
+@dataclass(frozen=True)
+class TaskStatus:
+    """How far a task has come."""
+
+    key: str
+    state: Literal["waiting", "ready", "running", "asking", "done", "failed", "cancelled"]
+    failures: int
+    input: Any
+    note: Any
+    question: Any
+    error: str | None
+
+
+class Queue(Generic[T]):
+    """A queue of tasks. Get one from `mesh.tasks`."""
+
+    def __init__(self, requests: Requests, name: str, returns: type[T] | None) -> None:
+        self.name = name
+        self._requests = requests
+        self._returns = returns
+
+    async def add(
+        self,
+        input: object = None,
+        *,
+        key: str | None = None,
+        priority: int | None = None,
+        after: Sequence[str] = (),
+        group: str | None = None,
+        delay: Duration | None = None,
+        attempts: int | None = None,
+        backoff: Duration | None = None,
+        replace: bool = False,
+    ) -> str:
+        """Store a task, and return its key. A `key` is added only once, and `after` has the keys that it waits for."""
+        fields = given(queue=self.name, key=key, priority=priority, group=group, attempts=attempts, after=after or None)
+        fields |= given(delayMs=milliseconds(delay), backoffMs=milliseconds(backoff), replace=replace or None)
+        return str(await self._requests.ask("tasks/add", {**fields, "input": input}))
+
+    async def result(self, key: str, *, timeout: Duration | None = None) -> T:
+        """Wait for the end of a task, through any outage."""
+        reply = await self._requests.ask("tasks/result", {"queue": self.name, "key": key}, timeout=timeout)
+        return typed(reply.get("result"), self._returns)
+
+    async def get(self, key: str) -> TaskStatus | None:
+        """Return the status of a task."""
+        task = await self._requests.find("tasks/get", {"queue": self.name, "key": key})
+        return TaskStatus(*map(task.get, TaskStatus.__match_args__)) if task else None
+
+    async def answer(self, key: str, answer: object) -> None:
+        """Answer the question that a task has asked."""
+        await self._requests.ask("tasks/answer", {"queue": self.name, "key": key, "answer": answer})
+
+    async def cancel(self, key: str) -> bool:
+        """Return whether there was such a task to cancel."""
+        try:
+            await self._requests.ask("tasks/cancel", {"queue": self.name, "keys": [key]})
+        except NotFoundError:
+            return False
+        return True

@@ -1,0 +1,21 @@
+// What the tests of calling find in the shared node.
+import { durable } from 'quorate';
+
+export default async function register(mesh) {
+  mesh.agents.define(
+    'ts-account',
+    ({ state }) => ({
+      pay: durable(async (_flow, amount = 1) => (state.total += amount)),
+      async *count(to) {
+        for (let n = 0; n < to; n++) yield n;
+      },
+      fail() {
+        throw new Error('overdrawn');
+      },
+    }),
+    { idleMs: 30_000, initialState: { total: 0 }, publish: ({ total }) => total },
+  );
+  mesh.workflows.define('ts-review', async (flow, text) => (await flow.approve('go', text)).note);
+  mesh.variables.float('ts-temperature', { min: 0, max: 2, default: 1, outOfRange: 'reject' });
+  await mesh.registry.register('ts-grant', (grant) => mesh.access.grant(grant));
+}

@@ -1,0 +1,60 @@
+/** Checks the Python package in python/.venv, which it sets up. `--slow` adds the frameworks, and runs the slow tests. */
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+type Command = readonly [string, ...string[]];
+
+const cwd = join(import.meta.dirname, '../python');
+const venv = join(cwd, '.venv');
+const python = join(venv, process.platform === 'win32' ? 'Scripts/python.exe' : 'bin/python');
+const tier = process.argv.includes('--slow') ? 'slow' : 'quick';
+const env = { ...process.env, PYTHONPATH: join(cwd, 'src') };
+
+const works = ([program, ...args]: Command): boolean => spawnSync(program, args, { cwd }).status === 0;
+const run = ([program, ...args]: Command): boolean =>
+  spawnSync(program, args, { cwd, env, stdio: 'inherit' }).status === 0;
+
+function fail(why: string): never {
+  console.error(why);
+  process.exit(1);
+}
+
+/** Debian's Python lacks ensurepip, so any other installer may bring the first pip. */
+function create(base: string): boolean {
+  const installers: Command[] = [
+    [python, '-m', 'ensurepip'],
+    ['pip3', '--python', python, 'install', 'pip'],
+    ['uv', 'pip', 'install', '--python', python, 'pip'],
+  ];
+  return (
+    works([base, '-c', 'import sys; sys.exit(sys.version_info < (3, 11))']) &&
+    works([base, '-m', 'venv', '--clear', '--without-pip', venv]) &&
+    installers.some(works)
+  );
+}
+
+const bases = ['python3', 'python', 'python3.14', 'python3.13', 'python3.12', 'python3.11'];
+if (!works([python, '-c', 'import pip']) && !bases.some(create))
+  fail('These checks need Python 3.11 or newer, with venv, pip or uv. On Debian: apt-get install python3-venv');
+
+const pins = readFileSync(join(cwd, 'requirements/pins.txt'), 'utf8');
+const installed = join(venv, `${tier}.txt`);
+if (!existsSync(installed) || readFileSync(installed, 'utf8') !== pins) {
+  const lists = ['-r', `requirements/${tier}.in`, '-c', 'requirements/pins.txt'];
+  if (!run([python, '-m', 'pip', 'install', '--quiet', '--no-compile', ...lists]))
+    fail('The Python tools were not installed. Check that pip reaches its index.');
+  writeFileSync(installed, pins);
+}
+
+const frameworks = ['langgraph', 'openai_agents'];
+const checks = {
+  quick: [
+    ['ruff', 'check'],
+    ['ruff', 'format', '--check'],
+    ['mypy', ...frameworks.map((name) => `--exclude=${name}`)],
+    ['pytest', '-q', '-m', 'not slow', ...frameworks.map((name) => `--ignore=tests/test_${name}.py`)],
+  ],
+  slow: [['mypy'], ['pytest', '-q', '-m', 'slow']],
+};
+process.exit(checks[tier].map((check) => run([python, '-m', ...check])).every(Boolean) ? 0 : 1);

@@ -1,0 +1,39 @@
+/** Lets this user's clients upgrade the control socket to a WebSocket, so that they need no address and no token. */
+import { randomUUID } from 'node:crypto';
+import type { Server } from 'node:http';
+import { warnUnless } from '../../base/catching.ts';
+import { type ControlOptions, type ControlServer, serveControl as serveSocket } from '../../control/server.ts';
+import type { Mesh } from '../../index.ts';
+
+/**
+ * Opens a control socket, so that `quorate` commands and Python can reach this node. It closes when you stop the
+ * returned server or the mesh. Throws `CONTROL_UNAVAILABLE` if the socket cannot be created.
+ *
+ * @example
+ * const mesh = await createMesh({ mode: 'cluster' });
+ * await using control = await serveControl(mesh); // `quorate members` now works against this process
+ */
+export function serveControl<Custom>(controlled: Mesh<Custom>, options: ControlOptions = {}): Promise<ControlServer> {
+  let server: Promise<Server> | undefined;
+  return serveSocket(controlled, options, (socket) => {
+    server ??= upgrader(controlled);
+    server
+      .then((http) => socket.destroyed || http.emit('connection', socket.resume()))
+      .catch((error) => {
+        socket.destroy();
+        warnUnless('serving a client on the control socket', 'STOPPED')(error);
+      });
+  });
+}
+
+/** Loaded with the first client, since most nodes have none. */
+async function upgrader<Custom>(mesh: Mesh<Custom>): Promise<Server> {
+  const [{ createServer }, { serveClients }] = await Promise.all([import('node:http'), import('./gateway.ts')]);
+  const token = randomUUID();
+  const gateway = serveClients(mesh, { token, admin: true });
+  return createServer(({ socket }) => socket.destroy()).on('upgrade', (request, socket, head) => {
+    // Whoever can open the socket controls the node. A client that brings a token gets only its grant.
+    request.headers.authorization ??= `Bearer ${token}`;
+    gateway.upgrade(request, socket, head);
+  });
+}
