@@ -26,7 +26,7 @@ def wait(work: Coroutine[Any, Any, R]) -> R:
         future.cancel()  # After Ctrl-C.
 
 
-def _iterate(items: AsyncGenerator[R, None]) -> Generator[R, None, None]:
+def iterate(items: AsyncGenerator[R, None]) -> Generator[R, None, None]:
     taken: queue.SimpleQueue[tuple[R] | None] = queue.SimpleQueue()
     room = asyncio.Semaphore(0)
 
@@ -66,7 +66,7 @@ def blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]]) -> C
 def iterating(
     method: Callable[Concatenate[Any, P], AsyncGenerator[R, None]],
 ) -> Callable[Concatenate[Any, P], Generator[R, None, None]]:
-    return _derive(method, _iterate)
+    return _derive(method, iterate)
 
 
 def giving(

@@ -1,14 +1,16 @@
 """The blocking client, for scripts, threads and notebooks. It also works inside a running event loop."""
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from ssl import SSLContext
-from typing import Any, Self
+from typing import Self
 
 import quorate as aio
 
-from ._blocking import Handle, blocking, giving, iterating, wait
+from ._blocking import Handle, blocking, giving, iterate, iterating, wait
 from ._connection import Token
 from ._fields import Duration, T
+
+# Methods that take a type are written out, since type checkers lose its default in a derived signature.
 
 
 class Map(Handle[aio.Map[T]]):
@@ -84,25 +86,54 @@ class Workflows(Handle[aio.Workflows]):
     """The blocking `quorate.Workflows`."""
 
     list = blocking(aio.Workflows.list)
-    start = giving(Run[Any], aio.Workflows.start)
-    get = giving(Run[Any], aio.Workflows.get)
+
+    def get(self, id: str, *, returns: type[T] | None = None) -> Run[T]:
+        return Run(self._inner.get(id, returns=returns))
+
+    def start(
+        self, workflow: str, input: object = None, *, id: str | None = None, returns: type[T] | None = None
+    ) -> Run[T]:
+        return Run(wait(self._inner.start(workflow, input, id=id, returns=returns)))
 
 
 class Method(Handle[aio.Method]):
     """The blocking `quorate.Method`."""
 
-    __call__ = blocking(aio.Method.__call__)
-    stream = iterating(aio.Method.stream)
-    start = giving(Run[Any], aio.Method.start)
-    attach = giving(Run[Any], aio.Method.attach)
+    def attach(self, idempotency_key: str, *, returns: type[T] | None = None) -> Run[T]:
+        return Run(wait(self._inner.attach(idempotency_key, returns=returns)))
+
+    def start(
+        self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
+    ) -> Run[T]:
+        return Run(wait(self._inner.start(message, returns=returns, idempotency_key=idempotency_key)))
+
+    def stream(
+        self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
+    ) -> Generator[T, None, None]:
+        return iterate(self._inner.stream(message, of=of, timeout=timeout))
+
+    def __call__(
+        self,
+        message: object = ...,
+        /,
+        *,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+        idempotency_key: str | None = None,
+    ) -> T:
+        return wait(self._inner(message, returns=returns, timeout=timeout, idempotency_key=idempotency_key))
 
 
 class AgentRef(Handle[aio.AgentRef]):
     """The blocking `quorate.AgentRef`."""
 
-    __call__ = blocking(aio.AgentRef.__call__)
     __getitem__ = giving(Method, aio.AgentRef.__getitem__)
     __iter__ = None
+
+    def __call__(
+        self, message: object = ..., /, *, returns: type[T] | None = None, timeout: Duration | None = None
+    ) -> T:
+        return wait(self._inner(message, returns=returns, timeout=timeout))
 
     def __getattr__(self, method: str) -> Method:
         if method.startswith("_"):
@@ -114,10 +145,26 @@ class Agents(Handle[aio.Agents]):
     """The blocking `quorate.Agents`."""
 
     find = blocking(aio.Agents.find)
-    call_all = iterating(aio.Agents.call_all)
-    watch = iterating(aio.Agents.watch)
     get = giving(AgentRef, aio.Agents.get)
     with_capability = giving(AgentRef, aio.Agents.with_capability)
+
+    def watch(self, kind: str, key: str, *, of: type[T] | None = None) -> Generator[T, None, None]:
+        return iterate(self._inner.watch(kind, key, of=of))
+
+    def call_all(
+        self,
+        /,
+        capability: str,
+        message: object = None,
+        *,
+        method: str | None = None,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+        **criteria: object,
+    ) -> Generator[aio.Answer[T], None, None]:
+        return iterate(
+            self._inner.call_all(capability, message, method=method, returns=returns, timeout=timeout, **criteria)
+        )
 
 
 class Lock(Handle[aio.Lock]):
@@ -145,14 +192,36 @@ class Lock(Handle[aio.Lock]):
 class Mesh(Handle[aio.Mesh]):
     """The blocking `quorate.Mesh`."""
 
-    call = blocking(aio.Mesh.call)
     request = blocking(aio.Mesh.request)
     renew_token = blocking(aio.Mesh.renew_token)
     close = blocking(aio.Mesh.close)
-    stream = iterating(aio.Mesh.stream)
     subscribe = iterating(aio.Mesh.subscribe)
     lock = giving(Lock, aio.Mesh.lock)
     rate_limit = giving(RateLimit, aio.Mesh.rate_limit)
+
+    def stream(
+        self,
+        agent: str,
+        message: object = ...,
+        /,
+        *,
+        method: str | None = None,
+        of: type[T] | None = None,
+        timeout: Duration | None = None,
+    ) -> Generator[T, None, None]:
+        return iterate(self._inner.stream(agent, message, method=method, of=of, timeout=timeout))
+
+    def call(
+        self,
+        agent: str,
+        message: object = ...,
+        /,
+        *,
+        method: str | None = None,
+        returns: type[T] | None = None,
+        timeout: Duration | None = None,
+    ) -> T:
+        return wait(self._inner.call(agent, message, method=method, returns=returns, timeout=timeout))
 
     def __enter__(self) -> Self:
         return self
