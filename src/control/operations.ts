@@ -26,6 +26,7 @@ import { proposals } from './operations/proposals.ts';
 import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
+import { serving } from './operations/serving.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
 import { streams } from './operations/streams.ts';
@@ -52,6 +53,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...supervision,
     call,
     ...calls,
+    ...serving,
     watch,
     ...variables,
     ...infrastructure,
@@ -83,6 +85,7 @@ export const groups: Readonly<Record<string, string>> = {
   schedules: 'work that starts at certain times',
   streams: 'logs that any node reads from an offset',
   documents: 'Yjs documents, for clients',
+  serving: 'code that runs in clients',
   leases: 'what HTTP clients hold',
   variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',

@@ -128,6 +128,12 @@ export function inputsFor(route: string, { input }: Operation, { name, agent, ru
     name: route === 'workflows/approve' ? ['go'] : isOfStreams ? [name, `${agent}/log`] : [name],
     prefix: isOfStreams ? [name, `${agent}/`, 'chat/', ''] : [''],
     from: [isOfStreams ? 'start' : 1],
+    offers: [
+      [{ type: 'agent', name: agent, methods: {} }],
+      [{ type: 'kind', name: 'chat', methods: {}, idleMs: 1 }],
+      ...[name, 'shared'].flatMap((one) => [[{ type: 'workflow', name: one }], [{ type: 'queue', name: one }]]),
+    ],
+    ...{ session: ['queue.1', 'kind.1'], messages: [[{ type: 'drain' }]] },
     where: [{ id: agent }, {}],
     ...{ agent: [agent], map: [name], overlapping: [name], paths: [[name]], lease: [lease], ended: [true] },
     ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },

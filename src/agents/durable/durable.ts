@@ -2,8 +2,8 @@
 import type { Arrived } from '../../base/arrived.ts';
 import { invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { durableCode } from '../../base/forwarding.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
-import { durableCode } from '../../protocols/messaging/methods.ts';
 import type { Flow } from '../workflows/calls.ts';
 import type { WorkflowRun } from '../workflows/workflows.ts';
 

@@ -13,6 +13,8 @@ import type { Entry } from './journal/commands.ts';
 
 /** The name of a `began` note without a call: the code has done its part, and no step is running. */
 export const waitNote = 'wait';
+/** The name of another: the code ran in a client of the owner, and that is lost. */
+export const lossNote = 'lost';
 /** The losses that count without a note. */
 const firstLosses = 2;
 /** A poison run is replayed to find its undos. That may lose this many more processes. */
@@ -80,7 +82,7 @@ export class CrashCount {
   onEntry({ kind, call, name = '', value }: Entry): void {
     this.#highest = Math.max(this.#highest, call ?? -1);
     if (kind === 'taken') this.#forgetNotes();
-    else if (kind === 'lost') this.#onLost();
+    else if (kind === 'lost' || (kind === 'began' && call === undefined && name === lossNote)) this.#onLost();
     // A note with a value is for people.
     else if (kind === 'began' && value === undefined) this.#onBegan(call, name);
     else if (kind === 'left') {

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { forwarded } from '../../base/forwarding.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { givenName } from '../../protocols/coordination/client/arguments.ts';
 import type { Flow } from './calls.ts';
@@ -51,6 +52,8 @@ export class Definitions {
     const given = checkCall('define', definitionArguments, options, { name, code });
     const { version, since = version, concurrency, keepMs, replace } = given;
     checked(v.object({ since: wholeFrom(1, version) }), { since });
+    if (forwarded in code && this.#all.some((one) => one.name === name && !(forwarded in one.code)))
+      throw new QuorateError('ALREADY_EXISTS', `The node's own code defines '${name}'. Serve another name.`, { name });
     const replaced = this.#all.filter((one) => one.name === name && one.since <= version && since <= one.version);
     const [same] = replaced;
     if (same !== undefined && !replace) {

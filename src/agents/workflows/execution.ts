@@ -11,6 +11,7 @@
 import { whenSettled } from '../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
+import type { RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { pause } from '../../base/runtime/clock.ts';
@@ -19,6 +20,7 @@ import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { type AttemptParts, Attempts } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
+import { lossNote } from './crash-count.ts';
 import { CrashIsolation } from './crash-isolation.ts';
 import {
   calledInStep,
@@ -61,7 +63,7 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, P
  */
 const stallMs = 30_000;
 
-export class Execution {
+export class Execution implements RunControl {
   readonly id: string;
   readonly progress = new Progress();
   readonly children: Children;
@@ -77,6 +79,8 @@ export class Execution {
   /** The number of journal entries delivered to the code. */
   delivered = 0;
   #isDelivering = false;
+  #reaction: Promise<void> | undefined;
+  #leaving: Promise<void> | undefined;
   /** When set, the code receives no more outcomes. */
   #isFrozen = false;
   /** When set, the code can make no more calls, and its result does not count. */
@@ -194,8 +198,33 @@ export class Execution {
   /** Drains, and gives the run back to the validators. */
   async handOver(to?: NodeId): Promise<void> {
     await this.drain();
-    await this.write({ kind: 'left', ...(to !== undefined && { to }) });
+    await this.#leave(to);
+  }
+
+  async abandon(): Promise<void> {
+    this.#attempts.stop(notOwner());
+    await this.#journal.written();
+    if (this.#leaving === undefined) void this.write({ kind: 'began', name: lossNote });
+    await this.#leave();
+  }
+
+  async #leave(to?: NodeId): Promise<void> {
+    this.#leaving ??= this.write({ kind: 'left', ...(to !== undefined && { to }) });
+    await this.#leaving;
     this.stop(notOwner());
+  }
+
+  waitFor(reaction: Promise<void>): void {
+    this.#reaction = reaction;
+    this.#stall.cancel();
+    void this.#deliver();
+  }
+
+  async #react(): Promise<void> {
+    const reaction = this.#reaction;
+    this.#reaction = undefined;
+    await reaction;
+    await settled();
   }
 
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
@@ -303,6 +332,7 @@ export class Execution {
     const { tools, turns } = this.#parts;
     const { over } = this.tenure;
     await settled();
+    while (this.#reaction !== undefined) await this.#react();
     for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
       // The last outcome may be what makes the code end its process, and undoing does not need it.
       this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.#calls.ahead.size === 0;
@@ -315,6 +345,7 @@ export class Execution {
       this.delivered += 1;
       this.#deliverOne(next, value);
       if (isOutcome(next) || isUndoing(next)) await settled();
+      while (this.#reaction !== undefined) await this.#react();
     }
     this.#isDelivering = false;
     const isAtEnd = this.delivered === this.#journal.entries.length;

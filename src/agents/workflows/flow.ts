@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
+import { forwarded, type RunControl } from '../../base/forwarding.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
@@ -69,7 +70,7 @@ export function flowOver(
   execution: Execution,
   { version, subject }: Pick<Flow, 'version' | 'subject'>,
   replay: () => void,
-): Flow {
+): Flow & { readonly [forwarded]: RunControl } {
   const { id } = execution;
   const waits = new Waits(execution);
   let hasPerformed = false;
@@ -112,6 +113,7 @@ export function flowOver(
     id,
     version,
     subject,
+    [forwarded]: execution,
     get now() {
       return execution.now;
     },

@@ -1,6 +1,7 @@
 /** Counts what each subject uses of one node, over all transports and tokens. */
 import { LRUCache } from 'lru-cache';
 import type { ClientLimits, Principal } from '../../base/access/access.ts';
+import { defaultLimits } from '../../base/access/grant.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
@@ -18,6 +19,7 @@ type Counted = 'connections' | 'openRequests';
 type Client = Pick<Principal, 'subject' | 'limits'>;
 
 const burstSeconds = 10;
+const mostOfWorker = 16_384;
 
 function beyond({ limits }: Client, limit: keyof ClientLimits, retryAfterMs = 1_000): QuorateError {
   const text = `This subject has reached its limit '${limit}' of ${limits[limit]}. Nothing was done: try again later, or ask for a grant with higher limits.`;
@@ -29,13 +31,31 @@ export class Fairness {
   readonly #open = new Map<string, Record<Counted | 'bytes', number>>();
   /** They outlast connections, so that connecting again gives no fresh burst. */
   readonly #rates = new LRUCache<string, TokenBucket>({ max: 50_000 });
+  /** How many sessions each subject serves. */
+  readonly #workers = new Map<string, number>();
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
   }
 
+  /** The defaults are meant for users. They are lifted for this subject until the returned function is called. */
+  markAsWorker({ subject }: Client): () => void {
+    const count = (change: number): void => {
+      const sessions = (this.#workers.get(subject) ?? 0) + change;
+      if (sessions === 0) this.#workers.delete(subject);
+      else this.#workers.set(subject, sessions);
+    };
+    count(1);
+    return () => count(-1);
+  }
+
+  #isLifted({ subject, limits }: Client, limit: keyof ClientLimits): boolean {
+    return this.#workers.has(subject) && limits[limit] === defaultLimits[limit];
+  }
+
   /** Counts one message against the rate. Throws `RATE_LIMITED`. */
   pace(client: Client): void {
+    if (this.#isLifted(client, 'requestsPerSecond')) return;
     const [rate, now] = [client.limits.requestsPerSecond, this.#clock.now()];
     const capacity = rate * burstSeconds;
     let bucket = this.#rates.get(client.subject);
@@ -51,7 +71,7 @@ export class Fairness {
   enter(client: Client, what: Counted): Place {
     const { subject, limits } = client;
     const used = this.#open.get(subject) ?? { connections: 0, openRequests: 0, bytes: 0 };
-    if (used[what] >= limits[what]) throw beyond(client, what);
+    if (used[what] >= (this.#isLifted(client, what) ? mostOfWorker : limits[what])) throw beyond(client, what);
     this.pace(client);
     this.#open.set(subject, used);
     used[what] += 1;

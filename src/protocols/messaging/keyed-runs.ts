@@ -142,6 +142,11 @@ export class KeyedRun extends Invocation {
 
   /** Stores a snapshot of the outcome, because the handler may modify the returned object later. */
   override handlerEnded(outcome: HandlerOutcome): void {
+    // A host that is lost remembers no keys, and neither does a lost client that served the agent.
+    if ('error' in outcome && outcome.error.data['reason'] === 'agent-gone') {
+      if (this.#entry !== undefined) this.#window?.abandon(this.#entry);
+      return;
+    }
     this.#receipts?.keep(this, outcome);
     if (this.#entry === undefined) return;
     let kept: KeptOutcome;

@@ -3,6 +3,7 @@
  * not.
  */
 import { EventEmitter } from 'node:events';
+import { durableCode } from '../../base/forwarding.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { AgentHandler, MethodHandler } from './messaging.ts';
 
@@ -31,9 +32,6 @@ function methodsOfClass(prototype: object | null): ReadonlySet<string> {
   methodsByClass.set(prototype, names);
   return names;
 }
-
-/** A durable method has its code under this key, which all copies of this library share. */
-export const durableCode: unique symbol = Symbol.for('quorate.durable');
 
 type Code = (...given: unknown[]) => unknown;
 export const durableCodeOf = (method: unknown): Code | undefined =>

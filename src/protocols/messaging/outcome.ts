@@ -3,6 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { pathOf } from '../../base/checks/schema-issues.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
+import { HostLost } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { describeThrown } from '../../base/thrown.ts';
@@ -167,6 +168,7 @@ const cut = (text: string): string => (text.length <= maxText ? text : `${text.s
 
 /** Wraps what a handler threw. It is the `cause`, which a remote caller receives without its stack. */
 export function handlerFailed(agent: AgentId, method: string, thrown: unknown): QuorateError {
+  if (thrown instanceof HostLost) return (thrown.mayHaveRun ? unknownOutcome : rejected)(agent, 'agent-gone');
   const { name, message, code } = describeThrown(thrown);
   const failure = {
     name,

@@ -166,6 +166,22 @@ it('edits and watches documents', async () => {
   await lines?.cancel();
 });
 
+it('forwards a call to the client that serves the agent', async () => {
+  const offers = [{ type: 'agent', name: 'outside', methods: { '': {} } }];
+  await api.ok('serving/open', { offers }, {}, 1);
+  const lines = (
+    await api.send('serving/open', { method: 'POST', body: JSON.stringify({ offers }) })
+  ).body?.getReader();
+  const next = async () => JSON.parse(new TextDecoder().decode((await lines?.read())?.value)).item;
+  const { session } = await next();
+  expect(await next()).toEqual({ messages: [{ type: 'ready' }] });
+  const reply = mesh.call('outside', 2);
+  const [{ id, input }] = (await next()).messages;
+  await api.ok('serving/send', { session, messages: [{ type: 'end', id, value: 2 * input }] });
+  expect(await reply).toBe(4);
+  await lines?.cancel();
+});
+
 it('has tried every operation for applications, and each has a route of its own', () => {
   const ofLeases = /^(leases\/|\w+\/acquire|tasks\/(take|progress|finish|fail)$)/; // See leases.test.ts.
   const routes = servedRoutes(false);

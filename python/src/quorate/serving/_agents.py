@@ -1,0 +1,86 @@
+"""Agents for each key, and the methods of any class."""
+
+import inspect
+from collections.abc import Awaitable, Callable
+from typing import Any, Generic, TypeVar, cast, get_args, get_origin
+
+from .._fields import T
+from ._resources import Alarms, Lists, Streams, own_state, writable_state
+from ._signature import Signature
+from ._work import current
+
+Coroutines = TypeVar("Coroutines", bound=Callable[..., Awaitable[Any]])
+
+
+class Agent(Generic[T]):
+    """One agent for each key. Its type parameter is its state: a dataclass, a pydantic model or a dict.
+
+    Its public methods can be called. Other attributes last only until it sleeps or moves.
+    """
+
+    lists = Lists()
+    alarms = Alarms()
+    streams = Streams()
+
+    @property
+    def id(self) -> str:
+        """`KIND/KEY`."""
+        return own_state().agent
+
+    @property
+    def key(self) -> str:
+        return self.id.partition("/")[2]
+
+    @property
+    def state(self) -> T:
+        """What a method changes here is stored when it returns."""
+        return cast(T, own_state().value)
+
+    @state.setter
+    def state(self, value: T) -> None:
+        writable_state().value = value
+
+    async def save(self) -> None:
+        """Store the state and lists now. In a durable method this does nothing, since its end stores them."""
+        await save_changes()
+
+
+async def save_changes() -> None:
+    state = writable_state()
+    if not state.is_durable and state.has_changed():
+        # Before the answer, because the save counts also if this call is cancelled meanwhile.
+        before, state.known, state.has_list_changes = state.known, state.text(), False
+        try:
+            await current()._ask("save", state.sent)
+        except Exception:
+            state.known = before
+            raise
+
+
+def require_async(function: object) -> None:
+    if not inspect.iscoroutinefunction(function):
+        raise TypeError(f"{function} must await its steps. Define it with 'async def', and without 'yield'.")
+
+
+def durable(method: Coroutines) -> Coroutines:
+    """Make a method survive its process. It gets a `Flow` before its message, and its calls run one at a time."""
+    require_async(method)
+    vars(method)["_is_durable"] = True
+    return method
+
+
+def is_durable(method: object) -> bool:
+    return hasattr(method, "_is_durable")
+
+
+def methods_of(kind: type) -> dict[str, Signature]:
+    return {
+        name: Signature(method, 1 + is_durable(method))
+        for name, method in inspect.getmembers_static(kind, inspect.isfunction)
+        if not name.startswith("_") and method is not Agent.save
+    }
+
+
+def state_type(kind: type) -> Any:
+    bases = (base for one in kind.__mro__ for base in vars(one).get("__orig_bases__", ()))
+    return next((get_args(base)[0] for base in bases if issubclass(get_origin(base) or object, Agent)), Any)

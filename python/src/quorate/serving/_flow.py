@@ -1,0 +1,114 @@
+"""What the code of a workflow or a durable method can call."""
+
+import dataclasses
+import warnings
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Any, NoReturn, TypedDict, Unpack, overload
+
+from .._fields import Duration, T, given, milliseconds, typed
+from .._types import convert
+from .._values import Exact
+from ._run import Run
+from ._signature import result_type
+from ._work import invoke
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Approval:
+    by: str | None
+    note: str | None
+
+
+class StepOptions(TypedDict, total=False):
+    retries: int
+    backoff: Duration
+    timeout: Duration
+    undo: Callable[[Any], object]
+    returns: Any
+
+
+class Flow:
+    """The calls of one run. After a crash its code runs again, and finished calls return what they did before.
+
+    So all side effects, clocks and randomness belong in steps. `asyncio.gather`, `TaskGroup`, `Semaphore`, `sleep`
+    and `timeout` are safe to use.
+    """
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self.id: str = run.start["run"]
+        self.subject: str | None = run.start.get("subject")
+        self.version: int = run.start["version"]
+
+    @property
+    def now(self) -> datetime:
+        """When the latest call ended. It is the same in every replay."""
+        return datetime.fromtimestamp(self._run.loop.now, UTC)
+
+    @overload
+    async def step(
+        self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **options: Unpack[StepOptions]
+    ) -> T: ...
+    @overload
+    async def step(self, name: str, function: Callable[..., T], /, *args: Any, **options: Unpack[StepOptions]) -> T: ...
+    async def step(self, name: str, function: Callable[..., Any], /, *args: Any, **options: Unpack[StepOptions]) -> Any:
+        """Call `function(*args)`, and store its result. Raises `HandlerFailedError` when the last attempt has failed.
+
+        Args:
+            retries: Default 0.
+            backoff: The pause before the first retry, which then doubles. Default: a second.
+            timeout: For each attempt.
+            undo: Gets the result if the run fails or is cancelled.
+            returns: The type of the result. Default: the function's annotation.
+        """
+        if not callable(function):
+            raise TypeError(f"Step '{name}' needs a function, and not its result. Put 'lambda:' before the call.")
+        if unknown := options.keys() - StepOptions.__optional_keys__:
+            raise TypeError(f"flow.step has no option '{min(unknown)}'. Pass keyword arguments in a lambda.")
+        run, undo = self._run, options.get("undo")
+        kind = options["returns"] if "returns" in options else result_type(function)
+
+        async def attempt() -> object:
+            result = await invoke(partial(function, *args))
+            run.check_state()
+            if kind is Any and (dataclasses.is_dataclass(result) or hasattr(type(result), "model_dump")):
+                text = f"The result of step '{name}' arrives as a dict. Pass returns={type(result).__name__}."
+                warnings.warn(text, stacklevel=1)
+            return Exact(result)
+
+        times = given(backoffMs=milliseconds(options.get("backoff")), timeoutMs=milliseconds(options.get("timeout")))
+        number, outcome = run.call(
+            "step", name=name, undo=bool(undo), options=times | given(retries=options.get("retries"))
+        )
+        run.steps[number] = name, attempt
+        if undo:
+            run.undos[number] = name, lambda result: invoke(partial(undo, convert(result, kind)))
+        return convert(await outcome, kind, name)
+
+    async def sleep(self, duration: Duration) -> None:
+        """Wait, even for weeks. `flow.sleep(due - flow.now)` waits until a time."""
+        await self._run.sleep(duration.total_seconds() if isinstance(duration, timedelta) else duration)
+
+    async def event(self, name: str, *, timeout: Duration | None = None, returns: type[T] | None = None) -> T:
+        """Wait for a signal, and return its value. Raises `TimedOutError`."""
+        return typed(await self._run.wait("event", name=name, options=given(timeoutMs=milliseconds(timeout))), returns)
+
+    async def approve(self, name: str, question: object = None, *, timeout: Duration | None = None) -> Approval:
+        """Wait for a person. Raises `NotPermittedError` if they refuse, and `TimedOutError`."""
+        answer = await self._run.wait(
+            "approve", name=name, value=question, options=given(timeoutMs=milliseconds(timeout))
+        )
+        return Approval(answer.get("by"), answer.get("note"))
+
+    async def child(
+        self, workflow: str, input: object = None, *, undo: bool = False, returns: type[T] | None = None
+    ) -> T:
+        """Run another workflow, in any language. With `undo`, a failure of this run also undoes the child's steps."""
+        return typed(await self._run.call("child", name=workflow, value=input, options={"undo": undo})[1], returns)
+
+    async def continue_as_new(self, input: object = None) -> NoReturn:
+        """Start this run again with an empty history. For loops that never end."""
+        await self._run.call("continue", value=input, **self._run.state_fields())[1]
+        raise AssertionError("The node answers this call only with an error.")

@@ -1,0 +1,94 @@
+"""The event loop of one run's code. It has no I/O, so the code is deterministic, and it is known when that rests."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from contextvars import Context, copy_context
+from typing import TYPE_CHECKING, Any, NoReturn, cast
+
+from ..errors import NotPermittedError
+
+# The methods for I/O stay abstract on purpose.
+if TYPE_CHECKING:
+    _Base = object
+else:
+    _Base = asyncio.AbstractEventLoop
+
+
+def _outside_of_step() -> NotPermittedError:
+    return NotPermittedError(
+        "A workflow or durable method has used the mesh, the network or a thread outside of a step, "
+        "which each replay would repeat. Move that into flow.step."
+    )
+
+
+class FlowLoop(_Base):
+    def __init__(self, sleep: Callable[[float], asyncio.Future[Any]], fail: Callable[[Exception], None]) -> None:
+        self.now = 0.0
+        self.tasks: set[asyncio.Task[Any]] = set()
+        self._sleep = sleep
+        self._fail = fail
+        self._home = asyncio.get_running_loop()
+        self._loop = cast(asyncio.AbstractEventLoop, self)
+        self._ready: deque[tuple[asyncio.Handle, Context, Callable[..., object], tuple[Any, ...]]] = deque()
+
+    def run_until_idle(self) -> None:
+        """Call it from a callback of the real loop, since tasks cannot nest."""
+        asyncio._set_running_loop(self._loop)
+        try:
+            while self._ready:
+                handle, context, callback, args = self._ready.popleft()
+                if not handle.cancelled():
+                    context.run(callback, *args)
+        finally:
+            asyncio._set_running_loop(self._home)
+
+    def call_soon(self, callback: Callable[..., object], *args: Any, context: Context | None = None) -> asyncio.Handle:
+        context = copy_context() if context is None else context
+        handle = asyncio.Handle(callback, args, self._loop, context)
+        self._ready.append((handle, context, callback, args))
+        return handle
+
+    def call_later(
+        self, delay: float, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> asyncio.Handle:
+        handle = asyncio.Handle(callback, args, self._loop, context)
+        self._sleep(delay).add_done_callback(lambda _: handle.cancelled() or callback(*args), context=context)
+        return handle
+
+    def call_at(
+        self, when: float, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> asyncio.Handle:
+        return self.call_later(when - self.now, callback, *args, context=context)
+
+    def time(self) -> float:
+        return self.now
+
+    def create_future(self) -> asyncio.Future[Any]:
+        return asyncio.Future(loop=self._loop)
+
+    def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
+        task: asyncio.Task[Any] = asyncio.Task(coro, loop=self._loop, **options)
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+        return task
+
+    def call_soon_threadsafe(self, *_: object, **__: object) -> None:
+        self._home.call_soon_threadsafe(self._fail, _outside_of_step())
+
+    def run_in_executor(self, *_: object, **__: object) -> NoReturn:
+        raise _outside_of_step()
+
+    getaddrinfo = create_connection = sock_connect = subprocess_exec = subprocess_shell = run_in_executor
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        self._home.call_exception_handler(context)
+
+    def get_debug(self) -> bool:
+        return False
+
+    def is_running(self) -> bool:
+        return True
+
+    def is_closed(self) -> bool:
+        return False

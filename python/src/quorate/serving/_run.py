@@ -1,0 +1,148 @@
+"""One execution of a run's code. It answers the start and each outcome with a turn: the calls that have followed."""
+
+import asyncio
+import itertools
+from collections import deque
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from ..errors import InvalidArgumentError
+from ._flow_loop import FlowLoop
+from ._link import Link, Message, described, frozen, log, settle
+from ._resources import misplaced_change
+from ._work import Work, context_of
+
+
+class Run:
+    def __init__(self, link: Link, start: Message) -> None:
+        self.start = start
+        self.work = Work(start, self._ask)
+        self.loop = FlowLoop(self.sleep, self._fail)
+        self.loop.now = start["now"] / 1000
+        self.steps: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
+        self.undos: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
+        self._link = link
+        self._numbers = itertools.count()
+        self._open: dict[int, asyncio.Future[Any]] = {}
+        self._calls: list[object] = []
+        self._outcomes: deque[Message] = deque()
+        self._asks: deque[tuple[asyncio.Future[Any], asyncio.Future[Any]]] = deque()
+        self._is_in_turn = True
+        self._has_ended = False
+
+    def begin(self, code: Callable[[], Awaitable[Any]]) -> None:
+        self.loop.create_task(self._main(code), context=context_of(self.work))
+        self._link.loop.call_soon(self._advance)
+
+    def on_outcome(self, message: Message) -> None:
+        self._outcomes.append(message)
+        self._next_turn()
+
+    def stop(self) -> None:
+        """The run has ended, or goes on elsewhere. Nothing that its code does from now on counts."""
+        self._has_ended = self.work.cancelled = True
+        for task in self.loop.tasks:
+            task.cancel()
+        self._link.loop.call_soon(self.loop.run_until_idle)
+
+    def call(self, kind: str, **fields: object) -> tuple[int, asyncio.Future[Any]]:
+        if id(asyncio.get_running_loop()) != id(self.loop):
+            text = f"flow.{kind} was called inside of a step. Call it before or after the step."
+            raise InvalidArgumentError(text, {"reason": "called-in-step"})
+        if self._has_ended:
+            raise asyncio.CancelledError
+        number = next(self._numbers)
+        self._calls.append(frozen({"type": kind, "call": number, **fields}))
+        return number, self._open.setdefault(number, self.loop.create_future())
+
+    def sleep(self, seconds: float) -> asyncio.Future[Any]:
+        return self.call("sleep", ms=round(seconds * 1000))[1]
+
+    async def wait(self, kind: str, **fields: object) -> Any:
+        number, _ = self.call(kind, **fields)
+        # Not in an `except`, which may run only after the code has begun its next wait.
+        outcome = self._open[number] = _Wait(lambda: self._calls.append({"type": "withdraw", "call": number}))
+        return await outcome
+
+    def state_fields(self) -> Message:
+        return {"state": self.work._state.sent} if self.work._state else {}
+
+    def check_state(self) -> None:
+        """The code runs only in turns, so a change between them comes from a step."""
+        if self.work._state and self.work._state.has_changed():
+            raise misplaced_change(self.work._state, in_step=True)
+
+    async def _main(self, code: Callable[[], Awaitable[Any]]) -> None:
+        try:
+            value = await code()
+            self._calls.append(frozen({"type": "end", "value": value, **self.state_fields()}))
+            self._has_ended = True
+        except (Exception, asyncio.CancelledError) as error:
+            self._fail(error)
+
+    def _fail(self, error: BaseException) -> None:
+        if self._has_ended:
+            return
+        self._has_ended = True
+        log.error("Run '%s' has failed.", self.start["run"], exc_info=error)
+        end = {"type": "end", "id": self.start["id"], "error": described(error)}
+        if self._is_in_turn:
+            self._calls.append(end)
+        else:
+            self._link.send(end)
+
+    def _ask(self, what: str, *args: object) -> asyncio.Future[Any]:
+        """An answer is not in the journal. So it belongs to this turn, and answers come in the order of asking."""
+        if self._has_ended:
+            raise asyncio.CancelledError
+        self._asks.append((self._link.ask(self.start["id"], what, *args), self.loop.create_future()))
+        return self._asks[-1][1]
+
+    def _on_answer(self, inner: asyncio.Future[Any], answer: asyncio.Future[Any]) -> None:
+        if answer.cancelled() or inner.done():
+            inner.cancel()
+        elif error := answer.exception():
+            inner.set_exception(error)
+        else:
+            inner.set_result(answer.result())
+        self._advance()
+
+    def _next_turn(self) -> None:
+        if self._outcomes and not self._is_in_turn:
+            self._is_in_turn = True
+            outcome = self._outcomes.popleft()
+            self.loop.now = outcome["now"] / 1000
+            self.steps.pop(outcome["call"], None)
+            settle(self._open.pop(outcome["call"]), outcome)
+            self._link.loop.call_soon(self._advance)
+
+    def _advance(self) -> None:
+        if self.work.cancelled:
+            return
+        try:
+            if not self._has_ended:
+                self.check_state()
+                self.loop.run_until_idle()
+            if self.work._state and not self._has_ended:
+                self.work._state.known = self.work._state.text()
+        except Exception as error:
+            self._fail(error)
+        if self._asks:
+            answer, inner = self._asks.popleft()
+            answer.add_done_callback(partial(self._on_answer, inner))
+            return
+        self._link.send({"type": "turn", "id": self.start["id"], "calls": self._calls})
+        self._calls, self._is_in_turn = [], False
+        self._next_turn()
+
+
+class _Wait(asyncio.Future[Any]):
+    def __init__(self, withdraw: Callable[[], None]) -> None:
+        super().__init__()
+        self._withdraw = withdraw
+
+    def cancel(self, msg: object = None) -> bool:
+        if not self.done():
+            self._withdraw()
+        return super().cancel(msg)

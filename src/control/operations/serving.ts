@@ -1,0 +1,81 @@
+/** Agents, workflows and task workers whose code runs in a client (docs/protocol/serving.md). */
+import { randomUUID } from 'node:crypto';
+import * as v from 'valibot';
+import type { Need } from '../../base/access/access.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { fairnessOf } from '../access/fairness.ts';
+import { argument, json, type Kind, parseJson, text } from '../field.ts';
+import { refuseInternal } from '../internal-names.ts';
+import { type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
+import { needOf, type Offer, offerSchema, readMessages } from '../serving/messages.ts';
+import { Session } from '../serving/session.ts';
+import { Worker } from '../serving/worker.ts';
+
+const offerList: Kind<readonly Offer[]> = {
+  schema: v.pipe(v.array(offerSchema), v.minLength(1), v.maxLength(256)),
+  parse: parseJson,
+};
+
+/** The open sessions of this process. */
+const sessions = new Map<string, Session>();
+const keyOf = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
+const needsOf = (offers: readonly Offer[]) => offers.map(({ type, name }) => needOf(type, name)) as [Need];
+
+const open = operation({
+  name: 'serving open',
+  summary: 'offer agents, workflows and task workers, and receive their invocations',
+  access: { needs: ({ offers }) => needsOf(offers) },
+  input: { offers: argument('<offers>', 'what this client serves', offerList) },
+  reply: v.object({ session: v.optional(replies.text), messages: v.array(replies.value) }),
+  isEndless: true,
+  repeatable: (input) => input,
+  check: ({ offers }) => refuseInternal({ offers: needsOf(offers).map(({ name }) => name) }),
+  async *run(mesh, { offers }, { client, signal }) {
+    // It begins with a type, so that `send` has a verb to check.
+    const id = `${offers[0]?.type}.${randomUUID()}`;
+    const key = keyOf(mesh.id, client?.subject, id);
+    const session = new Session(mesh, new Worker(client));
+    const unmark = client && fairnessOf(mesh).markAsWorker(client);
+    // At once, also while the stream waits for its reader.
+    const end = (): void => {
+      if (sessions.delete(key)) unmark?.();
+      session.end();
+    };
+    sessions.set(key, session);
+    signal.addEventListener('abort', end);
+    try {
+      signal.throwIfAborted();
+      yield { session: id, messages: [] };
+      session.offer(offers).catch((error: unknown) => session.end(error));
+      for (let messages = await session.worker.next(); messages.length > 0; messages = await session.worker.next())
+        yield { messages };
+      if (session.failure !== undefined) throw session.failure;
+    } finally {
+      signal.removeEventListener('abort', end);
+      end();
+    }
+  },
+});
+
+const send = operation({
+  name: 'serving send',
+  summary: 'answer the invocations of an open session',
+  access: { needs: ({ session }) => [needOf(session.split('.')[0])] },
+  input: {
+    session: argument('<session>', 'from the first item of serving/open, on this node', text),
+    messages: argument('<messages>', 'a list of messages', json),
+  },
+  reply: replies.nothing,
+  // A session ends with its connection, so a repeat finds none.
+  repeatable: (input) => input,
+  async run(mesh, { session: id, messages }, { client }) {
+    const session = sessions.get(keyOf(mesh.id, client?.subject, id));
+    if (session === undefined)
+      throw new QuorateError('NOT_FOUND', 'That session is not open on this node. Offer again.');
+    session.worker.client = client;
+    for (const message of readMessages(messages)) session.receive(message);
+  },
+});
+
+export const serving: readonly Operation[] = [open, send];

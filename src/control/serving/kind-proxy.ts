@@ -1,0 +1,165 @@
+/** Stands in for a client's agents for each key. An instance stays with one worker for as long as that serves. */
+import { warnUnless } from '../../base/catching.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { durableCode, HostLost } from '../../base/forwarding.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
+import type { Offer } from './messages.ts';
+import type { Undefine, Workers } from './pool.ts';
+import { type Flow, forwardRun } from './run-proxy.ts';
+import { errorIn, type Scope, type Worker } from './worker.ts';
+
+type Context = Omit<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'save'> & {
+  save(state: never): Promise<void>;
+};
+type Writer = Awaited<ReturnType<ReturnType<Context['streams']['get']>['open']>>;
+type State = Record<string, unknown>;
+
+export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): Undefine {
+  const { type: _, name, methods, publish, initialState = {}, ...options } = offer;
+  const view = (state: State): State =>
+    Object.fromEntries(
+      Object.entries(publish ?? {}).map(([field, usual]) => [
+        field,
+        Object.hasOwn(state, field) ? state[field] : usual,
+      ]),
+    );
+  const kind = mesh.agents.define(name, (context) => new Instance(offer, workers, context).handler(), {
+    ...options,
+    initialState,
+    methods: describedMethods(methods),
+    ...(publish && { publish: view }),
+  });
+  return () => kind[Symbol.asyncDispose]();
+}
+
+class Instance {
+  static #count = 0;
+  readonly #number = ++Instance.#count;
+  readonly #offer: Offer<'kind'>;
+  readonly #workers: Workers;
+  readonly #context: Context;
+  readonly #isDurable: boolean;
+  readonly #running = new Running();
+  #worker: Worker | undefined;
+  /** The saved length of each list that has changed since, or -1 if it was truncated. */
+  readonly #unsaved = new Map<string, number>();
+
+  constructor(offer: Offer<'kind'>, workers: Workers, context: Context) {
+    this.#offer = offer;
+    this.#workers = workers;
+    this.#context = context;
+    this.#isDurable = Object.values(offer.methods).some(({ durable }) => durable);
+    context.signal.addEventListener('abort', () => this.#worker?.send({ type: 'sleep', instance: this.#number }));
+  }
+
+  handler() {
+    return Object.fromEntries(
+      Object.entries(this.#offer.methods).map(([method, { durable }]) => {
+        const proxy = methodProxy(this.#offer, method, this.#invoke);
+        const code = (flow: Flow, input: unknown) => this.#run(method, flow, input);
+        return [method, durable ? Object.assign(proxy, { [durableCode]: code }) : proxy];
+      }),
+    );
+  }
+
+  get #mustMove(): boolean {
+    return this.#worker === undefined || !this.#workers.has(this.#worker);
+  }
+
+  /** Chooses the worker, and returns what that must know. Without durable methods, it keeps the state between calls. */
+  #place(): object {
+    const { id: agent, state } = this.#context;
+    const moves = this.#mustMove;
+    if (moves) this.#worker = this.#workers.pick();
+    return { agent, instance: this.#number, ...((moves || this.#isDurable) && { state: { ...(state as State) } }) };
+  }
+
+  readonly #invoke: Invoke = async (message, signal, more) => {
+    // A worker that drains may still save.
+    while (this.#mustMove && !this.#isDurable && this.#running.size > 0) await this.#running.ended();
+    signal.throwIfAborted();
+    const place = this.#place();
+    if (this.#worker === undefined) throw new HostLost(false);
+    const scope = this.#scope();
+    const services = { ...scope.services, ...more };
+    try {
+      return await this.#running.add(
+        this.#worker.invoke('kind', { ...message, ...place }, signal, { ...scope, services }),
+      );
+    } catch (error) {
+      if (error instanceof HostLost || this.#running.size <= 1) this.#restoreLists(error);
+      throw error;
+    }
+  };
+
+  /** The state in the worker is back at the last save, and the lists must match it. */
+  #restoreLists(error: unknown): void {
+    for (const [name, length] of this.#unsaved) {
+      if (length < 0) this.#context.fail(error);
+      else this.#context.lists.get(name).truncate(length);
+    }
+    this.#unsaved.clear();
+  }
+
+  #run(method: string, flow: Flow, input: unknown): Promise<unknown> {
+    const start = { name: this.#offer.name, method, input, ...this.#place() };
+    return forwardRun(flow, this.#worker, {
+      of: 'kind',
+      start,
+      scope: () => this.#scope(flow.token),
+      save: this.#context.save,
+    });
+  }
+
+  #scope(token?: number): Scope {
+    const { save, lists, alarms, streams } = this.#context;
+    const writers = new Map<string, Writer>();
+    let isClosed = false;
+    const close = (): void => {
+      isClosed = true;
+      for (const writer of writers.values())
+        Promise.resolve(writer[Symbol.asyncDispose]()).catch(warnUnless("interrupting a client's stream", 'STOPPED'));
+    };
+    const writer = (name: string): Writer => {
+      const found = writers.get(name);
+      if (found === undefined) throw new QuorateError('INVALID_ARGUMENT', 'This stream is not open. Open it first.');
+      return found;
+    };
+    const changed = (name: string, before = this.#unsaved.get(name)) => {
+      const list = lists.get(name);
+      if (!this.#isDurable) this.#unsaved.set(name, before ?? list.length);
+      return list;
+    };
+    const services = {
+      save: async (state: never) => {
+        this.#unsaved.clear();
+        try {
+          await save(state);
+        } catch (error) {
+          // Only a new instance knows what is stored.
+          this.#context.fail(error);
+          throw error;
+        }
+      },
+      'list.push': (name: string, items: unknown[]) => changed(name).push(...items),
+      'list.truncate': (name: string, length: number) => changed(name, -1).truncate(length),
+      'list.length': (name: string) => lists.get(name).length,
+      'list.slice': (name: string, start: number, end: number | null) => lists.get(name).slice(start, end ?? undefined),
+      'alarm.set': (name: string, alarm: never) => alarms.set(name, alarm),
+      'alarm.delete': (name: string) => alarms.delete(name),
+      'alarm.list': () => alarms.list(),
+      'stream.append': (name: string, value: unknown) => streams.get(name).append(value),
+      'stream.open': async (name: string) => {
+        writers.set(name, await streams.get(name).open({ token }));
+        if (isClosed) close();
+      },
+      'stream.write': (name: string, value: unknown) => void writer(name).write(value),
+      'stream.end': (name: string) => writer(name).end(),
+      // A run may write it again, and otherwise fails it.
+      'stream.fail': (name: string, error: unknown) =>
+        token === undefined ? writer(name).fail(errorIn(error)) : writer(name)[Symbol.asyncDispose](),
+    };
+    return { services, close };
+  }
+}

@@ -1,0 +1,98 @@
+/** What a serving client sends (docs/protocol/serving.md). The public API checks the ranges of the options. */
+import * as v from 'valibot';
+import type { Need } from '../../base/access/access.ts';
+import { QuorateError } from '../../base/errors.ts';
+
+const name = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
+const number = v.exactOptional(v.number());
+const flag = v.exactOptional(v.boolean());
+const value = v.optional(v.unknown());
+const fields = v.record(v.string(), v.any());
+const description = v.exactOptional(v.string());
+
+const ofAgents = {
+  name,
+  description,
+  capabilities: v.exactOptional(v.array(v.string())),
+  timeoutMs: number,
+  /** A function has one method, with the empty name. */
+  methods: v.record(
+    v.string(),
+    v.strictObject({ description, inputSchema: v.exactOptional(fields), streams: flag, durable: flag }),
+  ),
+};
+
+export const offerSchema = v.variant('type', [
+  v.strictObject({ type: v.literal('agent'), ...ofAgents }),
+  v.strictObject({
+    type: v.literal('kind'),
+    ...ofAgents,
+    idleMs: v.number(),
+    concurrency: number,
+    initialState: v.exactOptional(fields),
+    /** The fields that watchers see, each with its value for a state that lacks it. */
+    publish: v.exactOptional(fields),
+  }),
+  v.strictObject({
+    type: v.literal('workflow'),
+    name,
+    version: number,
+    since: number,
+    concurrency: number,
+    keepMs: number,
+  }),
+  v.strictObject({ type: v.literal('queue'), name, concurrency: number }),
+]);
+export type Offer<Type = string> = Extract<v.InferOutput<typeof offerSchema>, { type: Type }>;
+
+export function needOf(type: string | undefined, name?: string): Need {
+  if (type === 'queue') return { verb: 'work', resource: 'tasks', name };
+  if (type === 'workflow') return { verb: 'serve', resource: 'workflows', name };
+  return { verb: 'serve', resource: 'agents', name: type === 'kind' ? name && `${name}/` : name };
+}
+
+const call = v.number();
+const flowCall = v.variant('type', [
+  v.object({
+    type: v.literal('step'),
+    call,
+    name: v.string(),
+    undo: flag,
+    options: v.object({ retries: number, backoffMs: number, timeoutMs: number }),
+  }),
+  v.object({ type: v.literal('sleep'), call, ms: v.number() }),
+  v.object({ type: v.literal('event'), call, name: v.string(), options: v.object({ timeoutMs: number }) }),
+  v.object({ type: v.literal('approve'), call, name: v.string(), value, options: v.object({ timeoutMs: number }) }),
+  v.object({ type: v.literal('child'), call, name: v.string(), value, options: v.object({ undo: flag }) }),
+  v.object({ type: v.literal('withdraw'), call }),
+  v.object({ type: v.literal('continue'), call, value, state: value }),
+  v.object({ type: v.literal('end'), value, error: value, state: value }),
+]);
+export type FlowCall = v.InferOutput<typeof flowCall>;
+
+const id = v.number();
+const messages = v.array(
+  v.variant('type', [
+    v.object({ type: v.literal('end'), id, value, error: value }),
+    v.object({ type: v.literal('turn'), id, calls: v.array(flowCall) }),
+    v.object({
+      type: v.literal('ask'),
+      id,
+      ask: v.number(),
+      what: v.string(),
+      args: v.pipe(v.array(v.unknown()), v.maxLength(4)),
+    }),
+    v.object({ type: v.literal('drain') }),
+  ]),
+);
+export type Message = v.InferOutput<typeof messages>[number];
+
+export function readMessages(given: unknown): Message[] {
+  const parsed = v.safeParse(messages, given, { abortEarly: true });
+  if (parsed.success) return parsed.output;
+  const where = v.getDotPath(parsed.issues[0]) ?? 'the list';
+  throw new QuorateError(
+    'INVALID_ARGUMENT',
+    `The messages are not valid at ${where}, so none was taken. See docs/protocol/serving.md.`,
+  );
+}

@@ -1,0 +1,70 @@
+/** The clients of one node that serve one name. The node defines what the latest of them offers, while there is one. */
+import { isDeepStrictEqual } from 'node:util';
+import { warnUnless, whenSettled } from '../../base/catching.ts';
+import type { Offer } from './messages.ts';
+import type { Worker } from './worker.ts';
+
+/** The workers behind one definition. */
+export interface Workers {
+  has(worker: Worker): boolean;
+  /** Returns the least busy one. Equals take turns. */
+  pick(): Worker | undefined;
+}
+
+export type Undefine = () => PromiseLike<void> | void;
+type Define = (offer: Offer, workers: Workers) => Undefine | Promise<Undefine>;
+
+export class Pool {
+  readonly #define: Define;
+  readonly #onEmpty: () => void;
+  readonly #members = new Map<Worker, Offer>();
+  #defined: { readonly offer: Offer; readonly undefine: Undefine } | undefined;
+  #changing = Promise.resolve();
+  #turn = 0;
+
+  constructor(define: Define, onEmpty: () => void) {
+    this.#define = define;
+    this.#onEmpty = onEmpty;
+  }
+
+  /** Rejects if the node refuses the definition. */
+  join(worker: Worker, offer: Offer): Promise<void> {
+    const same = [this.#defined?.offer, ...this.#members.values()].find((one) => isDeepStrictEqual(one, offer));
+    this.#members.set(worker, same ?? offer);
+    return this.#change();
+  }
+
+  async leave(worker: Worker): Promise<void> {
+    if (this.#members.delete(worker)) await this.#change().catch(warnUnless('ending what a client served', 'STOPPED'));
+  }
+
+  #change(): Promise<void> {
+    const changed = this.#changing.then(() => this.#reconcile());
+    const last = whenSettled(changed).then(() => {
+      if (this.#changing === last && this.#members.size === 0) this.#onEmpty();
+    });
+    this.#changing = last;
+    return changed;
+  }
+
+  async #reconcile(): Promise<void> {
+    const latest = (): Offer | undefined => [...this.#members.values()].at(-1);
+    const former = this.#defined;
+    if (former?.offer === latest()) return;
+    try {
+      await former?.undefine();
+    } finally {
+      this.#defined = undefined;
+    }
+    const offer = latest();
+    if (offer === undefined) return;
+    const has = (worker: Worker): boolean => this.#members.get(worker) === offer;
+    const pick = (): Worker | undefined => {
+      const all = [...this.#members.keys()].filter(has);
+      const least = Math.min(...all.map(({ load }) => load));
+      const best = all.filter(({ load }) => load === least);
+      return best[this.#turn++ % best.length];
+    };
+    this.#defined = { offer, undefine: await this.#define(offer, { has, pick }) };
+  }
+}

@@ -1,0 +1,119 @@
+/** The life of one serving client on a node: its offers are defined, and later drained or lost. */
+import { warnUnless } from '../../base/catching.ts';
+import { forwarded, HostLost } from '../../base/forwarding.ts';
+import type { Value } from '../../base/value.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { defineAgent } from './agent-proxy.ts';
+import { defineKind } from './kind-proxy.ts';
+import type { Message, Offer } from './messages.ts';
+import { Pool, type Undefine, type Workers } from './pool.ts';
+import { type Flow, forwardRun } from './run-proxy.ts';
+import type { Worker } from './worker.ts';
+
+/** Work tends to call what is in an earlier stage. So that begins first, and ends last. */
+const stages = [['agent'], ['kind'], ['workflow', 'queue']] as const;
+const poolsByNode = new WeakMap<Mesh['access'], Map<string, Pool>>();
+
+function poolOf(mesh: Mesh, offer: Offer): Pool {
+  const pools = poolsByNode.get(mesh.access) ?? new Map<string, Pool>();
+  const key = `${offer.type} ${'version' in offer ? offer.version : 1} ${offer.name}`;
+  const pool =
+    pools.get(key) ??
+    new Pool(
+      (latest, workers) => define(mesh, latest, workers),
+      () => pools.delete(key),
+    );
+  poolsByNode.set(mesh.access, pools.set(key, pool));
+  return pool;
+}
+
+function define(mesh: Mesh, offer: Offer, workers: Workers): Undefine | Promise<Undefine> {
+  if (offer.type === 'agent') return defineAgent(mesh, offer, workers);
+  if (offer.type === 'kind') return defineKind(mesh, offer, workers);
+  const { type: _, name, ...options } = offer;
+  const code = (flow: Flow, input: unknown) =>
+    forwardRun(flow, workers.pick(), { of: 'workflow', start: { name, input } });
+  const workflow = mesh.workflows.define(name, Object.assign(code, { [forwarded]: true }), options);
+  // The name is free at once, so a successor need not wait for the running steps.
+  return () => void workflow.dispose().catch(warnUnless(`ending the workflow '${name}'`, 'STOPPED'));
+}
+
+export class Session {
+  readonly worker: Worker;
+  /** Why the node has ended it. */
+  failure: unknown;
+  readonly #mesh: Mesh;
+  readonly #served: { readonly type: Offer['type']; leave(): Promise<void> }[] = [];
+  #draining: Promise<void> | undefined;
+
+  constructor(mesh: Mesh, worker: Worker) {
+    this.#mesh = mesh;
+    this.worker = worker;
+  }
+
+  async offer(offers: readonly Offer[]): Promise<void> {
+    const { worker } = this;
+    for (const offer of stages.flat().flatMap((type) => offers.filter((one) => one.type === type))) {
+      if (worker.isLost || this.#draining !== undefined) return;
+      if (offer.type === 'queue') this.#work(offer);
+      else {
+        const pool = poolOf(this.#mesh, offer);
+        this.#served.push({ type: offer.type, leave: () => pool.leave(worker) });
+        await pool.join(worker, offer);
+      }
+    }
+    worker.send({ type: 'ready' });
+  }
+
+  receive(message: Message): void {
+    if (message.type === 'drain') this.#draining ??= this.#drain();
+    else this.worker.receive(message);
+  }
+
+  end(failure?: unknown): void {
+    this.failure ??= failure;
+    this.worker.lose();
+    for (const { leave } of this.#served.splice(0)) void leave();
+  }
+
+  async #drain(): Promise<void> {
+    for (const types of stages.toReversed()) {
+      await Promise.all(
+        types.flatMap((type) => [
+          ...this.#served.filter((one) => one.type === type).map(({ leave }) => leave()),
+          this.worker.drain(type),
+        ]),
+      );
+    }
+    this.end();
+  }
+
+  #work({ type, name, ...options }: Offer<'queue'>): void {
+    const over = new AbortController();
+    const working = this.#mesh.coordination
+      .tasks<Value, unknown>(name)
+      .work(
+        async (task) => {
+          const { key, input, note, token, group, failures } = task;
+          const message = { type: 'task', name, key, input, note, token, group, attempt: failures + 1 };
+          const services = {
+            progress: (next: Value) => task.progress(next),
+            askHuman: (text: string) => task.askHuman(text),
+          };
+          try {
+            return await this.worker.invoke(type, message, task.signal, { services });
+          } catch (error) {
+            if (!(error instanceof HostLost)) throw error;
+            return task.giveBack(undefined, { lost: error.mayHaveRun });
+          }
+        },
+        { ...options, signal: over.signal },
+      )
+      .catch((error: unknown) => this.end(error));
+    const leave = (): Promise<void> => {
+      over.abort();
+      return working;
+    };
+    this.#served.push({ type, leave });
+  }
+}
