@@ -8,8 +8,7 @@ export type { OutboxEntry } from './agents/outbox/outbox.ts';
 export type { Placement, Rebalancing } from './agents/placement/placement.ts';
 export type { WorkflowEvent } from './agents/workflows/workflows.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
-export type { ControlOptions, ControlServer } from './control/server.ts';
-export { serveControl } from './integrations/clients/control.ts';
+export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export {
   type BackupOptions,
   backupDataDir,

@@ -37,7 +37,7 @@ def test_program(page, name, node, tmp_path):
 
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
-def test_first_program_in_a_fresh_environment(source, start_node, tmp_path):
+def test_readme_in_a_fresh_environment(source, start_node, tmp_path):
     pip, python = [sys.executable, "-m", "pip"], tmp_path / "venv/bin/python"
     if source == "wheel":
         run(*pip, "wheel", "--no-deps", ROOT / "python", cwd=tmp_path)
@@ -52,4 +52,4 @@ def test_first_program_in_a_fresh_environment(source, start_node, tmp_path):
     run(sys.executable, "-m", "venv", "--without-pip", "venv", cwd=tmp_path)
     run(*pip, "--python", python, "install", package, cwd=tmp_path)
     assert list(tmp_path.glob("venv/lib/*/site-packages/quorate/py.typed"))
-    check(*PROGRAMS[0], python, start_node("--echo", http=False), tmp_path)
+    check("README.md", "greet.py", python, start_node(http=False), tmp_path)

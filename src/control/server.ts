@@ -67,10 +67,22 @@ const frameTimeoutMs = 10_000;
 /** How often to check that the socket still exists. The system deletes its directory when the user logs out. */
 const lookEveryMs = 2_000;
 
+/**
+ * Opens a control socket, so that `quorate` commands can reach this node. The socket closes when you stop the returned
+ * server or the mesh. Throws `CONTROL_UNAVAILABLE` if the socket cannot be created.
+ *
+ * @example
+ * const mesh = await createMesh({ mode: 'cluster' });
+ * await using control = await serveControl(mesh); // `quorate members` now works against this process
+ */
+export function serveControl<Custom>(controlled: Mesh<Custom>, options: ControlOptions = {}): Promise<ControlServer> {
+  return openControl(controlled, options);
+}
+
 /** `onUpgrade` takes over each connection that begins with an HTTP request, paused and unread. */
-export async function serveControl<Custom>(
+export async function openControl<Custom>(
   controlled: Mesh<Custom>,
-  options: ControlOptions = {},
+  options: ControlOptions,
   onUpgrade?: (socket: Socket) => void,
 ): Promise<ControlServer> {
   const mesh = controlled as unknown as Mesh; // The type of the application's custom fields is irrelevant here.

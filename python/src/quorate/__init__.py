@@ -29,6 +29,7 @@ from .locks import Lock
 from .maps import Change, Entry, Map
 from .mesh import Mesh, connect
 from .runs import Run, RunStatus, Wait, Workflows
+from .serving import Agent, Approval, Flow, NonRetryableError, Work, current, durable
 from .settings import RateLimit, Variable
 from .streams import Stream, StreamEntry, StreamInfo, Streams
 from .tasks import Queue, TaskStatus
@@ -37,14 +38,17 @@ from .tasks import Queue, TaskStatus
 from . import sync  # It derives its classes from those above.
 
 __all__ = [
+    "Agent",
     "AgentInfo",
     "AgentRef",
     "Agents",
     "AlreadyExistsError",
     "Answer",
+    "Approval",
     "Change",
     "ConflictError",
     "Entry",
+    "Flow",
     "GrantLostError",
     "HandlerFailedError",
     "InvalidArgumentError",
@@ -55,6 +59,7 @@ __all__ = [
     "Method",
     "NoMatchError",
     "NoQuorumError",
+    "NonRetryableError",
     "NotDeliveredError",
     "NotFoundError",
     "NotPermittedError",
@@ -79,8 +84,11 @@ __all__ = [
     "UnsupportedValueError",
     "Variable",
     "Wait",
+    "Work",
     "WorkflowFailedError",
     "Workflows",
     "connect",
+    "current",
+    "durable",
     "sync",
 ]

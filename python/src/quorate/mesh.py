@@ -18,12 +18,13 @@ from .errors import InvalidArgumentError
 from .locks import Lock
 from .maps import Map
 from .runs import Workflows
+from .serving import Serving
 from .settings import RateLimit, Variable
 from .streams import Streams
 from .tasks import Queue
 
 
-class Mesh:
+class Mesh(Serving):
     """A connection to a mesh. Any task, thread or event loop of the process may use it."""
 
     def __init__(self, requests: Requests) -> None:

@@ -70,9 +70,11 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
   try {
     web = await serveSites({ health }, await sitesOf(options, mesh, measured, logger, piped));
-    const { serveControl } = await import('../../admin.ts');
+    const { serveControlAndClients } = await import('../../integrations/clients/control.ts');
     const control =
-      options.control === false ? undefined : await serveControl(mesh, given({ bootstrap: settings.bootstrap }));
+      options.control === false
+        ? undefined
+        : await serveControlAndClients(mesh, given({ bootstrap: settings.bootstrap }));
     let tools: ToolServer | undefined;
     try {
       // The tools need the control socket, so they start after it.

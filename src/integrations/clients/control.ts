@@ -2,21 +2,13 @@
 import { randomUUID } from 'node:crypto';
 import type { Server } from 'node:http';
 import { warnUnless } from '../../base/catching.ts';
-import { type ControlOptions, type ControlServer, serveControl as serveSocket } from '../../control/server.ts';
+import { type ControlOptions, type ControlServer, openControl } from '../../control/server.ts';
 import type { Mesh } from '../../index.ts';
 
-/**
- * Opens a control socket, so that `quorate` commands and Python can reach this node. It closes when you stop the
- * returned server or the mesh. Throws `CONTROL_UNAVAILABLE` if the socket cannot be created.
- *
- * @example
- * const mesh = await createMesh({ mode: 'cluster' });
- * await using control = await serveControl(mesh); // `quorate members` now works against this process
- */
-export function serveControl<Custom>(controlled: Mesh<Custom>, options: ControlOptions = {}): Promise<ControlServer> {
+export function serveControlAndClients(mesh: Mesh, options: ControlOptions): Promise<ControlServer> {
   let server: Promise<Server> | undefined;
-  return serveSocket(controlled, options, (socket) => {
-    server ??= upgrader(controlled);
+  return openControl(mesh, options, (socket) => {
+    server ??= upgrader(mesh);
     server
       .then((http) => socket.destroyed || http.emit('connection', socket.resume()))
       .catch((error) => {
@@ -27,7 +19,7 @@ export function serveControl<Custom>(controlled: Mesh<Custom>, options: ControlO
 }
 
 /** Loaded with the first client, since most nodes have none. */
-async function upgrader<Custom>(mesh: Mesh<Custom>): Promise<Server> {
+async function upgrader(mesh: Mesh): Promise<Server> {
   const [{ createServer }, { serveClients }] = await Promise.all([import('node:http'), import('./gateway.ts')]);
   const token = randomUUID();
   const gateway = serveClients(mesh, { token, admin: true });
