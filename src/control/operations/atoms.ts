@@ -60,7 +60,13 @@ export const atoms: readonly Operation[] = [
     reply: replies.list(replies.mapEntry),
     isReading: true,
     summary: 'list the entries of a shared map',
-    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text), limit, timeoutMs },
+    input: {
+      map,
+      prefix: option('--prefix <text>', 'only keys with this prefix', text),
+      after: option('--after <key>', 'only keys after this one, for the next page', text),
+      limit,
+      timeoutMs,
+    },
     run(mesh, { map: name, limit: most, ...options }, { signal }) {
       const entries = mesh.coordination.map(name).entries({ ...options, largeValues: false, signal });
       return collect(entries, { limit: most, values: ['value'], narrowing: '--prefix' });

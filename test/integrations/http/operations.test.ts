@@ -135,6 +135,8 @@ it('reads and writes maps and counters', async () => {
   expect(await api.ask('map/set', { ...entry, value: 1, ifVersion: 0 })).toMatchObject({ status: 409 });
   expect(await api.ok('map/get', entry)).toEqual({ value: { age: 36 }, version });
   expect(await api.ok('map/list', { map: 'users' })).toEqual([{ key: 'ada', value: { age: 36 }, version }]);
+  expect(await api.ok('map/list', { map: 'users', after: 'ad' })).toHaveLength(1);
+  expect(await api.ok('map/list', { map: 'users', after: 'ada' })).toEqual([]);
   expect(items(await api.ok('map/watch', { map: 'users' }, {}, 1))).toMatchObject([{ key: 'ada' }]);
   await api.ok('map/delete', entry);
   expect(await api.ask('map/get', entry)).toMatchObject({ status: 404, body: { code: 'NOT_FOUND' } });
