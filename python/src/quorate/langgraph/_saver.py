@@ -1,0 +1,302 @@
+"""LangGraph's checkpointer. `_threads` has the layout of its rows."""
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Iterator, Sequence
+from datetime import datetime
+from time import time
+from typing import Any
+
+from langchain_core.runnables import RunnableConfig
+from langgraph.checkpoint.base import (
+    WRITES_IDX_MAP,
+    BaseCheckpointSaver,
+    ChannelVersions,
+    Checkpoint,
+    CheckpointMetadata,
+    CheckpointTuple,
+    get_checkpoint_id,
+    get_checkpoint_metadata,
+    writes_sort_key,
+)
+from langgraph.checkpoint.serde.base import SerializerProtocol
+
+from .. import sync
+from .._blocking import wait
+from .._rows import Row, Rows, digest, each
+from ..errors import ConflictError, InvalidArgumentError, NotFoundError
+from ..mesh import Mesh
+from ._chains import Ref
+from ._threads import Threads, checkpoint_key, namespace_key, thread_key, writes_key
+
+_TIME_BASED = re.compile(r"[\da-f]{8}-[\da-f]{4}-6[\da-f]{3}-")
+_MAX_CLOCK_WAIT = 5
+
+
+def _place(config: RunnableConfig) -> tuple[str, str]:
+    fields = config.get("configurable", {})
+    if fields.get("thread_id") is None:
+        raise InvalidArgumentError("The config names no thread. Pass {'configurable': {'thread_id': ...}}.")
+    return thread_key(fields["thread_id"]), fields.get("checkpoint_ns") or ""
+
+
+def _config(thread_id: object, namespace: str, checkpoint_id: str) -> RunnableConfig:
+    return {"configurable": {"thread_id": thread_id, "checkpoint_ns": namespace, "checkpoint_id": checkpoint_id}}
+
+
+def _ids(ids: Sequence[str]) -> set[str]:
+    if isinstance(ids, str):
+        raise InvalidArgumentError(f"Each letter of this text would count as an id. Pass [{ids!r}].")
+    return set(map(str, ids))
+
+
+class MeshSaver(BaseCheckpointSaver[int]):
+    """Keeps a graph's threads in the mesh, for `invoke` and `ainvoke`: `builder.compile(checkpointer=…)`.
+
+    Args:
+        name: The map that holds the threads, and that a grant must name.
+        serde: Default: LangGraph's serializer, without pickle.
+    """
+
+    def __init__(
+        self,
+        mesh: Mesh | sync.Mesh,
+        *,
+        name: str = "langgraph.python.checkpoints",
+        serde: SerializerProtocol | None = None,
+    ) -> None:
+        super().__init__(serde=serde)
+        self._rows = Rows(mesh, name)
+        self._threads = Threads(self._rows)
+
+    async def aget_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
+        place, wanted = _place(config), get_checkpoint_id(config)
+        key = checkpoint_key(*place, wanted) if wanted else namespace_key(*place)
+        while row := await (self._rows.entry(key) if wanted else self._rows.first(key)):
+            if found := await self._load(row):
+                # The next id comes from this host's clock, and must be greater.
+                ahead = datetime.fromisoformat(found.checkpoint["ts"]).timestamp() - time()
+                if 0 < ahead <= _MAX_CLOCK_WAIT:
+                    await asyncio.sleep(ahead + 0.002)
+                return found
+        return None
+
+    async def alist(
+        self,
+        config: RunnableConfig | None,
+        *,
+        filter: dict[str, Any] | None = None,
+        before: RunnableConfig | None = None,
+        limit: int | None = None,
+    ) -> AsyncIterator[CheckpointTuple]:
+        for row in await self._find(config, filter, before, limit):
+            if found := await self._load(row):
+                yield found
+
+    async def aput(
+        self,
+        config: RunnableConfig,
+        checkpoint: Checkpoint,
+        metadata: CheckpointMetadata,
+        new_versions: ChannelVersions,
+    ) -> RunnableConfig:
+        (thread, namespace), own, parent_id = _place(config), checkpoint["id"], get_checkpoint_id(config)
+        if parent_id and own < parent_id and _TIME_BASED.match(own) and _TIME_BASED.match(parent_id):
+            raise ConflictError(
+                f"The checkpoint {own} was not stored: it is dated before its parent {parent_id}, so the thread would "
+                "lose it. Set the clocks of your hosts right, and invoke the graph again."
+            )
+        thread_id, values = config["configurable"]["thread_id"], checkpoint["channel_values"]
+        channels = [*values]
+        # Before the first wait, since the graph's next step may change these objects.
+        changed = {name: self._encode(values[name]) for name in channels if name in new_versions}
+        row = {
+            "thread": str(thread_id),
+            "namespace": namespace,
+            "id": own,
+            "parent": parent_id,
+            "checkpoint": self._encode({**checkpoint, "channel_values": {}}),
+            "metadata": self._encode(get_checkpoint_metadata(config, metadata)),
+        }
+        parent = await self._rows.entry(checkpoint_key(thread, namespace, parent_id)) if parent_id else None
+        versions = self._decode(parent, "checkpoint")["channel_versions"] if parent else {}
+        same = frozenset(name for name, _ in versions.items() & checkpoint["channel_versions"].items())
+
+        def encode(index: int) -> Ref:
+            return changed.get(channels[index]) or self._encode(values[channels[index]])
+
+        async def write(refs: Sequence[Ref]) -> None:
+            pairs = [[name, ref] for name, ref in zip(channels, refs, strict=True)]
+            await self._rows.set(checkpoint_key(thread, namespace, own), {**row, "values": pairs})
+
+        await self._threads.commit(thread, parent, channels, encode, write, same.difference(changed))
+        return _config(thread_id, namespace, own)
+
+    async def aput_writes(
+        self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
+    ) -> None:
+        thread, namespace = _place(config)
+        key = writes_key(checkpoint_key(thread, namespace, config["configurable"]["checkpoint_id"])) + digest(task_id)
+        channels, values = [name for name, _ in writes], [self._encode(value) for _, value in writes]
+        written: set[str] = set()
+
+        async def write(refs: Sequence[Ref]) -> None:
+            def merge(present: Any) -> Any:
+                slots = {slot: (name, ref) for slot, name, ref in present["values"]} if present else {}
+                for index, name in enumerate(channels):
+                    slot = WRITES_IDX_MAP.get(name, index)
+                    # The first result of a task stays, but the latest error, interrupt or answer.
+                    if slot < 0 or slot not in slots or slots[slot][1].get("key") in written:
+                        slots[slot] = name, refs[index]
+                return {"task": task_id, "path": task_path, "values": [[slot, *slots[slot]] for slot in sorted(slots)]}
+
+            await self._rows.update(key, merge)
+            written.update(ref["key"] for ref in refs if "key" in ref)
+
+        await self._threads.commit(thread, None, channels, values.__getitem__, write)
+
+    async def adelete_thread(self, thread_id: str) -> None:
+        thread = thread_key(thread_id)
+        # Also those whose checkpoint was never stored.
+        await each(self._rows.delete, await self._rows.keys(f"w/{thread}"))
+        await self._threads.delete(thread, await self._rows.keys(f"c/{thread}"))
+
+    async def adelete_for_runs(self, run_ids: Sequence[str]) -> None:
+        if not (runs := _ids(run_ids)):
+            return
+        doomed: dict[str, list[str]] = {}
+        async for row in self._rows.scan("c/"):
+            if (run := self._decode(row, "metadata").get("run_id")) and str(run) in runs:
+                doomed.setdefault(thread_key(row.value["thread"]), []).append(row.key)
+        for thread, keys in doomed.items():
+            await self._threads.delete(thread, keys)
+
+    async def acopy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
+        for row in reversed(await self._find({"configurable": {"thread_id": source_thread_id}})):
+            if found := await self._load(row):
+                parent = _config(target_thread_id, row.value["namespace"], row.value["parent"])
+                copy = await self.aput(parent, found.checkpoint, found.metadata, found.checkpoint["channel_versions"])
+                for task in await self._tasks(row):
+                    # Regular writes first, since their position is their slot.
+                    slots = sorted(task["values"], key=lambda one: one[0] < 0)
+                    writes = [(name, await self._value(ref)) for _, name, ref in slots]
+                    await self.aput_writes(copy, writes, task["task"], task["path"])
+
+    async def aprune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
+        if strategy not in ("keep_latest", "delete"):
+            raise InvalidArgumentError(f"There is no strategy {strategy!r}. Use 'keep_latest' or 'delete'.")
+        for thread_id in _ids(thread_ids):
+            await (self.adelete_thread(thread_id) if strategy == "delete" else self._keep_latest(thread_key(thread_id)))
+
+    async def _keep_latest(self, thread: str) -> None:
+        doomed = {(row.value["namespace"], row.value["id"]): row for row in await self._rows.all(f"c/{thread}")}
+        for namespace, kept in dict(reversed(doomed)).items():
+            # A delta channel is rebuilt from the writes since its last snapshot.
+            unseeded = set(self._decode(doomed[namespace, kept], "metadata").get("counters_since_delta_snapshot") or ())
+            while row := doomed.pop((namespace, kept), None):
+                unseeded -= {name for name, _ in row.value["values"]}
+                kept = row.value["parent"] if unseeded else None
+        await self._threads.delete(thread, [row.key for row in doomed.values()])
+
+    async def _find(
+        self,
+        config: RunnableConfig | None,
+        filter: dict[str, Any] | None = None,
+        before: RunnableConfig | None = None,
+        limit: int | None = None,
+    ) -> Sequence[Row]:
+        if limit is not None and limit <= 0:
+            return []
+        fields = config.get("configurable", {}) if config else {}
+        thread = "" if fields.get("thread_id") is None else thread_key(fields["thread_id"])
+        namespace, wanted = fields.get("checkpoint_ns"), fields.get("checkpoint_id")
+        end = get_checkpoint_id(before) if before else None
+        prefix, after, enough = f"c/{thread}", None, None
+        if thread and namespace is not None:  # Only then are the rows in the order of their ids.
+            prefix = checkpoint_key(thread, namespace, wanted) if wanted else namespace_key(thread, namespace)
+            after, enough = checkpoint_key(thread, namespace, end) if end and not wanted else None, limit
+        found = []
+        async for row in self._rows.scan(prefix, after=after, page=8):
+            own = row.value["id"]
+            if namespace not in (None, row.value["namespace"]) or (wanted and own != wanted) or (end and own >= end):
+                continue
+            metadata = self._decode(row, "metadata")
+            if all(metadata.get(name) == value for name, value in (filter or {}).items()):
+                found.append(row)
+                if len(found) == enough:
+                    break
+        return sorted(found, key=lambda row: row.value["id"], reverse=True)[:limit]
+
+    async def _load(self, row: Row) -> CheckpointTuple | None:
+        """Return None if the checkpoint has been deleted meanwhile."""
+        saved, tasks = row.value, await self._tasks(row)
+        try:
+            values = {name: await self._value(ref) for name, ref in saved["values"]}
+            writes = [(task["task"], name, await self._value(ref)) for task in tasks for _, name, ref in task["values"]]
+        except NotFoundError:
+            present = await self._rows.entry(row.key)
+            if present == row and await self._tasks(row) == tasks:
+                raise
+            return await self._load(present) if present else None
+        return CheckpointTuple(
+            _config(saved["thread"], saved["namespace"], saved["id"]),
+            self._decode(row, "checkpoint") | {"channel_values": values},
+            self._decode(row, "metadata"),
+            _config(saved["thread"], saved["namespace"], saved["parent"]) if saved["parent"] else None,
+            writes,
+        )
+
+    async def _tasks(self, checkpoint: Row) -> Sequence[Any]:
+        tasks = [row.value async for row in self._rows.scan(writes_key(checkpoint.key))]
+        return sorted(tasks, key=lambda task: writes_sort_key(task["path"], task["task"]))
+
+    async def _value(self, ref: Ref) -> Any:
+        return self.serde.loads_typed(await self._threads.chains.load(ref))
+
+    def _encode(self, value: object) -> Ref:
+        kind, data = self.serde.dumps_typed(value)
+        return {"type": kind, "data": bytes(data)}
+
+    def _decode(self, row: Row, field: str) -> Any:
+        return self.serde.loads_typed((row.value[field]["type"], row.value[field]["data"]))
+
+    def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
+        return wait(self.aget_tuple(config))
+
+    def list(
+        self,
+        config: RunnableConfig | None,
+        *,
+        filter: dict[str, Any] | None = None,
+        before: RunnableConfig | None = None,
+        limit: int | None = None,
+    ) -> Iterator[CheckpointTuple]:
+        for row in wait(self._find(config, filter, before, limit)):
+            if found := wait(self._load(row)):
+                yield found
+
+    def put(
+        self,
+        config: RunnableConfig,
+        checkpoint: Checkpoint,
+        metadata: CheckpointMetadata,
+        new_versions: ChannelVersions,
+    ) -> RunnableConfig:
+        return wait(self.aput(config, checkpoint, metadata, new_versions))
+
+    def put_writes(
+        self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
+    ) -> None:
+        wait(self.aput_writes(config, writes, task_id, task_path))
+
+    def delete_thread(self, thread_id: str) -> None:
+        wait(self.adelete_thread(thread_id))
+
+    def delete_for_runs(self, run_ids: Sequence[str]) -> None:
+        wait(self.adelete_for_runs(run_ids))
+
+    def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
+        wait(self.acopy_thread(source_thread_id, target_thread_id))
+
+    def prune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
+        wait(self.aprune(thread_ids, strategy=strategy))
