@@ -1,0 +1,54 @@
+"""Its workflow calls the agent of host.mjs, whose workflow calls its agent. The arguments are the nodes."""
+
+import asyncio
+import sys
+from dataclasses import dataclass, field
+
+import quorate
+
+mesh = quorate.connect(sys.argv[1:])
+
+
+@dataclass
+class Seen:
+    rounds: list[int] = field(default_factory=list)
+
+
+async def report(what, round):
+    await mesh.call("witness", f"py {what} {round}", timeout=170)
+
+
+@mesh.agent("py")
+class Durable(quorate.Agent[Seen]):
+    @quorate.durable
+    async def add(self, flow, round: int):
+        await flow.step("once", report, "method", round)
+        self.state.rounds.append(round)
+        await flow.step("hold", report, "hold", round)
+        return self.state.rounds
+
+
+@mesh.agent("saver")
+class Saver(quorate.Agent[Seen]):
+    def add(self, round: int):
+        self.state.rounds.append(round)
+        return self.state.rounds
+
+
+@mesh.workflow("py")
+async def workflow(flow, round: int):
+    await flow.step("once", report, "workflow", round)
+    return await flow.step("call", lambda: mesh.agents.get("ts", "a").add(round, idempotency_key=quorate.current().key))
+
+
+@mesh.worker(f"ready-{len(sys.argv[1:])}")
+def ready():
+    """Queues are served last."""
+
+
+async def main():
+    async with mesh:
+        await mesh.serve()
+
+
+asyncio.run(main())
