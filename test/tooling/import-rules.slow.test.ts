@@ -15,7 +15,7 @@ afterAll(() => {
 });
 
 /** Names of the rules broken by a project made of these files; `name` → what it imports. */
-async function brokenRules(files: Record<string, readonly string[]>): Promise<string[]> {
+async function brokenRules(files: Record<string, readonly string[]>, keyword = 'import type'): Promise<string[]> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-imports-'));
   folders.push(folder);
   const write = (name: string, text: string): void => {
@@ -33,7 +33,7 @@ async function brokenRules(files: Record<string, readonly string[]>): Promise<st
   for (const [name, imports] of Object.entries(files)) {
     write(
       name,
-      `${imports.map((path, i) => `import type * as i${i} from '${path}';`).join('\n')}\nexport type A = 1;\n`,
+      `${imports.map((path, i) => `${keyword} * as i${i} from '${path}';`).join('\n')}\nexport type A = 1;\n`,
     );
   }
   // Only the compiler settings are left out: they name this project's folders.
@@ -98,10 +98,14 @@ describe('import rules', () => {
     ['examples-use-the-package', 'examples/a.ts', '../src/node/mesh.ts', 'src/node/mesh.ts'],
     ['browser-takes-places', 'src/crdt/a.ts', '../browser/a.ts', 'src/browser/a.ts'],
     ['page-shows-the-overview', 'src/page/a.ts', '../control/a.ts', 'src/control/a.ts'],
-    ['client-stays-light', 'src/client/a.ts', '../control/a.ts', 'src/control/a.ts'],
     ['sources-ship-alone', 'src/a.ts', '../bench/a.ts', 'bench/a.ts'],
   ])('%s: %s may not import %s', async (name, from, to, target) => {
     expect(await brokenRules({ [from]: [to], [target]: [] })).toEqual([name]);
+  });
+
+  it('let the client import types of the mesh, and no code', async () => {
+    const files = { 'src/client/a.ts': ['../agents/a.ts'], 'src/agents/a.ts': [] };
+    expect([await brokenRules(files), await brokenRules(files, 'import')]).toEqual([[], ['client-stays-light']]);
   });
 
   it.each([
