@@ -1,0 +1,58 @@
+/** What a serving client may do, and what its loss means. python/tests/test_serving.py has the rest. */
+import { afterAll, expect, it } from 'vitest';
+import { servedMesh } from './serving.ts';
+
+const { mesh, serve } = await servedMesh();
+afterAll(() => mesh.stop());
+
+const agent = (name: string) => ({ type: 'agent', name, methods: { '': {} } });
+const kind = (name: string) => ({ type: 'kind', name, methods: {}, idleMs: 1_000 });
+
+it('needs the verb on all agents of a kind, and no internal name', async () => {
+  expect((await serve(kind('chat'), { agents: [{ prefix: '', can: ['manage'] }] })).status).toBe(403);
+  expect((await serve(kind('chat'), { agents: [{ prefix: 'chat/a', can: ['serve'] }] })).status).toBe(403);
+  expect((await serve(kind('chat'), { agents: [{ prefix: 'chat/', can: ['serve'] }] })).status).toBe(200);
+  expect((await serve(kind('quorate'))).status).toBe(400);
+});
+
+it("cannot replace the node's own code, in any version", async () => {
+  mesh.workflows.define('own', () => 1);
+  mesh.agents.define('own', () => ({}));
+  await mesh.registry.register('own', () => 1);
+  for (const offer of [agent('own'), kind('own'), { type: 'workflow', name: 'own', version: 2 }])
+    expect((await (await serve(offer)).line()).problem.code).toMatch(/^ALREADY_/);
+});
+
+it('answers only its own invocations, and its loss leaves their keys free', async () => {
+  const first = await serve(agent('a'));
+  await first.next('ready');
+  const lost = expect(mesh.call('a', 1, { idempotencyKey: 'k' })).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' });
+  const end = { type: 'end', id: (await first.next('call')).id, value: 'other' };
+  const second = await serve(agent('a'), { subject: 'other' });
+  await second.next('ready');
+  expect([await second.send(end, first.session), await second.send(end), await second.send({})]).toEqual([
+    404, 204, 400,
+  ]);
+  await first.leave();
+  await lost;
+  const again = mesh.call('a', 1, { idempotencyKey: 'k' });
+  await second.send({ ...end, id: (await second.next('call')).id });
+  expect(await again).toBe('other');
+});
+
+it('starts only the children that it is granted', async () => {
+  const worker = await serve({ type: 'workflow', name: 'parent' }, { workflows: [{ name: 'parent', can: ['serve'] }] });
+  await mesh.workflows.start('parent');
+  const { id } = await worker.next('run');
+  await worker.send({ type: 'turn', id, calls: [{ type: 'child', call: 0, name: 'own', options: {} }] });
+  expect((await worker.next('outcome')).error.code).toBe('NOT_PERMITTED');
+});
+
+it('is exempt from the default limits, and not from chosen ones', async () => {
+  const statuses = async (subject: string, limits: object, length: number) => {
+    const worker = await serve(agent(subject), { subject, limits });
+    return new Set(await Promise.all(Array.from({ length }, () => worker.send({ type: 'end', id: 0 }))));
+  };
+  expect(await statuses('usual', {}, 300)).toEqual(new Set([204]));
+  expect(await statuses('chosen', { requestsPerSecond: 1 }, 50)).toContain(429);
+});
