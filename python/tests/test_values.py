@@ -36,7 +36,7 @@ def any_value(rng, depth=3, hashable=False):
     zone = rng.choice([None, UTC, timezone(timedelta(seconds=-3723)), ZoneInfo("Europe/Berlin")])
     makers = [
         text,
-        lambda: rng.choice([None, True, False, -0.0, float("inf")]),
+        lambda: rng.choice([None, True, False, 0.0 if hashable else -0.0, float("inf")]),
         lambda: rng.choice([int, float])(2 ** rng.randrange(80) - rng.randrange(4)),
         lambda: struct.unpack("d", rng.randbytes(8))[0],
         lambda: rng.randbytes(rng.randrange(5)),
@@ -78,6 +78,7 @@ def test_refusals_say_where_and_why():
     cycle.append(cycle)
     for value, said in [
         ({"steps": [{"body": 1j}]}, r"steps\[0\].body is of the type complex"),
+        ({-0.0: 1}, "key -0.0"),
         (cycle, "contains itself"),
         (10**10_000, "digits"),
         (chr(0xD83D) + chr(0xDE00), "two surrogates"),
@@ -106,3 +107,20 @@ def test_a_change_by_typescript_beats_the_note():
     assert loads(dumps({1, 2}).replace("2", "1")) == [1, 1]
     changed = dumps(datetime(2020, 1, 1)).replace("2020", "2021", 1)
     assert loads(changed) == datetime(2021, 1, 1, tzinfo=UTC)
+
+
+async def test_values_pass_through_typescript_and_storage(mesh, name):
+    values = [eval(vector["python"]) for vector in VECTORS]
+    for value in [*values, [any_value(random.Random(seed)) for seed in range(1000)]]:
+        assert typed(await mesh.call("echo", value)) == typed(value)
+        await mesh.map(name).set("key", value)
+        assert typed(await mesh.map(name).get("key")) == typed(value)
+
+
+@pytest.mark.slow
+async def test_64_mib(mesh, name):
+    value = random.Random(1).randbytes(64 * 2**20 - 5)  # Its length takes five bytes.
+    await mesh.map(name).set("key", value)
+    assert hash(await mesh.map(name).get("key")) == hash(value)
+    assert hash(await mesh.call("echo", value)) == hash(value)
+    await mesh.map(name).delete("key")

@@ -181,6 +181,8 @@ def _lower_map(value: dict[Any, Any], depth: int, exact: bool) -> Any:
     keys = _lower_all(((key, key) for key in value), depth, exact)
     if all(type(key) is str for key in keys) and len(set(keys)) == len(keys):
         return _lower_dict(dict(zip(keys, value.values(), strict=True)), depth, exact)
+    if 0 in value and any(repr(key) == "-0.0" for key in keys):
+        raise Refusal("has the key -0.0, which a Map of JavaScript cannot hold. Use 0.0")
     pairs = list(zip(keys, _lower_all(value.items(), depth, exact), strict=True))
     return _noted({"$map": pairs}, None, _floats(enumerate(p for pair in pairs for p in pair)))
 
