@@ -129,6 +129,12 @@ it('reads and sets variables with plain JSON', async () => {
   expect(await api.ok('variables/withdraw', { name: 'heat' })).toMatchObject({ withdrawn: true });
 });
 
+it('takes from a rate limit, and pauses it', async () => {
+  await api.ok('limits/acquire', { name: 'model', requestsPerSecond: 100 });
+  await api.ok('limits/pause', { name: 'model', ms: 600_000 });
+  expect(await api.ask('limits/acquire', { name: 'model' })).toMatchObject({ status: 429 });
+});
+
 it('reads and writes maps and counters', async () => {
   const entry = { map: 'users', key: 'ada' };
   const { version } = await api.ok('map/set', { ...entry, value: { age: 36 }, ifVersion: 0 });
