@@ -1,7 +1,7 @@
 /** What a client gets through: its limits, a changed grant, a failing token route, and long replies. */
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client.ts';
-import { grant, plain, served } from './served.ts';
+import { defineAccount, grant, plain, served } from './served.ts';
 
 it('waits out its limits, and leaves no gap in a stream', async () => {
   const { mesh, url } = await served();
@@ -50,4 +50,13 @@ it('gets a long reply in parts that split no character', async () => {
   const { ws, ask } = await plain(url, token);
   ask(1, 'agents/call', { agent: 'echo', message: 'x'.repeat(1e6) });
   expect((await new Promise<Buffer>((resolve) => ws.once('message', resolve))).length).toBeLessThan(140_000);
+});
+
+it('completes a durable call that is sent again before its kind is back', async () => {
+  const { mesh, url, token } = await served();
+  using client = connect(url, { token });
+  const paying = client.request('agents/call', { agent: 'account/ada', method: 'pay', message: 5, again: true });
+  await client.call('echo');
+  defineAccount(mesh);
+  expect(await paying).toEqual({ result: 5 });
 });

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { callKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { needs } from '../access-rule.ts';
@@ -115,6 +116,7 @@ export const calls: readonly Operation[] = [
       const [target, message, plain] = callOf(asked, context);
       const isKeyed = key !== undefined && asked.agent?.includes('/') !== false;
       const options = isKeyed ? { ...plain, idempotencyKey: callKeyOf(plain.subject, key) } : plain;
+      if (again) await untilHosted(mesh, asked, context.signal);
       const ofKind = messagingOf(mesh, asked);
       return {
         result: await (again
@@ -198,6 +200,17 @@ function callOf(
 
 const messagingOf = ({ agents }: Mesh, { agent }: { readonly agent?: string }) =>
   agent === undefined ? undefined : agents.messagingFor(agent);
+
+const hostWaitMs = 30_000;
+const lookAgainMs = 100;
+
+/** After a node's restart, a caller may be back before the process that serves its kind. */
+async function untilHosted(mesh: Mesh, asked: Input<typeof ofOne>, signal: AbortSignal): Promise<void> {
+  const { agent = '', timeoutMs = hostWaitMs } = asked;
+  const end = realClock.now() + timeoutMs;
+  while (agent.includes('/') && realClock.now() < end && !(messagingOf(mesh, asked) ?? mesh.registry.lookup(agent)))
+    await pause(realClock, lookAgainMs, signal);
+}
 
 /** Only a durable method can be started, so a start shows that the call may be repeated. */
 async function callAgain(
