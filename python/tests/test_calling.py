@@ -141,3 +141,20 @@ def test_blocking_client_has_every_method():
     for name, blocking in inspect.getmembers(quorate.sync, inspect.isclass):
         if blocking.__module__ == "quorate.sync":
             assert {method for method in vars(getattr(quorate, name)) if method[0] != "_"} <= set(dir(blocking))
+
+
+async def test_several_arguments_are_explained(mesh):
+    agent = mesh.agents.get("echo")
+    for call in agent, agent.two, agent.two.start, agent.two.stream:
+        with pytest.raises(TypeError, match=r'in a dict: {"a": \.\.\., "b"'):
+            call(a=1, b=2)
+        with pytest.raises(TypeError, match="takes one message"):
+            call(1, 2)
+
+
+async def test_entries_come_in_pages(mesh, name, monkeypatch):
+    monkeypatch.setattr("quorate.maps._PAGE", 2)
+    letters = mesh.map(name)
+    await asyncio.gather(*(letters.set(key, 1) for key in "abcde"))
+    assert [one.key async for one in letters.entries()] == list("abcde")
+    assert [one.key async for one in letters.entries(after="a", limit=3)] == list("bcd")

@@ -118,3 +118,12 @@ def test_schemas():
         "additionalProperties": False,
     }
     assert schema_of(Order)["properties"]["lines"]["items"]["required"] == ["count"]
+
+
+def test_an_old_pydantic_is_named(monkeypatch):
+    class Fresh(BaseModel):
+        pass
+
+    monkeypatch.setattr("pydantic.VERSION", "2.9.2")
+    with pytest.raises(ImportError, match=r"2\.11 or newer, but found 2\.9\.2"):
+        convert({}, Fresh)

@@ -1,8 +1,11 @@
 """Between Python's arguments and the fields of routes."""
 
+import inspect
 import math
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from functools import wraps
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
 
 from ._types import convert
 from .errors import InvalidArgumentError
@@ -16,6 +19,26 @@ if TYPE_CHECKING:
     T = typing_extensions.TypeVar("T", default=Any)
 else:
     T = TypeVar("T")  # Defaults need Python 3.13.
+
+Calling = TypeVar("Calling", bound=Callable[..., Any])
+
+
+def one_message(method: Calling) -> Calling:
+    """Explain a call that is written like one of the handler itself. Its parameters are not known here."""
+    options = [one.name for one in inspect.signature(method).parameters.values() if one.kind is one.KEYWORD_ONLY]
+
+    @wraps(method)
+    def checked(self: object, /, *messages: object, **named: object) -> Any:
+        unknown = [name for name in named if name not in options]
+        if unknown or len(messages) > 1:
+            fields = ", ".join(f'"{name}": ...' for name in unknown or ["name"])
+            raise TypeError(
+                f"A call to an agent takes one message, and the options {', '.join(options)}. "
+                f"Pass a single value by position, and several in a dict: {{{fields}}}."
+            )
+        return method(self, *messages, **named)
+
+    return cast(Calling, checked)
 
 
 def seconds(duration: Duration) -> float:

@@ -9,7 +9,6 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from . import sync
-from ._fields import given
 from .errors import ConflictError, InvalidArgumentError
 from .maps import Entry, Map
 from .mesh import Mesh
@@ -42,15 +41,7 @@ class Rows(Map[Any]):
             raise InvalidArgumentError(f"A {type(mesh).__name__} is no mesh. Pass what quorate.connect() returns.")
         super().__init__(mesh._requests, name, None)
 
-    async def listed(self, prefix: str, *, after: str | None = None, page: int = 512) -> AsyncIterator[dict[str, Any]]:
-        """Yield keys and versions in pages that grow, without loading large values."""
-        while True:
-            found = await self._requests.ask("map/list", given(map=self.name, prefix=prefix, after=after, limit=page))
-            for one in found:
-                yield one
-            if len(found) < page:
-                return
-            after, page = found[-1]["key"], min(512, page * 8)
+    listed = Map[Any]._listed
 
     async def scan(self, prefix: str, *, after: str | None = None, page: int = 512) -> AsyncIterator[Row]:
         async for one in self.listed(prefix, after=after, page=page):

@@ -16,11 +16,12 @@ from decimal import Decimal
 from enum import Enum
 from functools import lru_cache
 from importlib import import_module
+from itertools import groupby
 from types import GenericAlias, NoneType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, TypeVar, get_args, get_origin
 from uuid import UUID
 
-from ._values import TEXTS, Refusal
+from ._values import TEXTS, Refusal, check_pydantic
 from .errors import InvalidArgumentError
 
 _SCALARS = {str: "string", int: "integer", float: "number", bool: "boolean", NoneType: "null"}
@@ -39,9 +40,21 @@ def convert(value: Any, annotation: Any, name: str = "") -> Any:
     try:
         return _convert(value, annotation)
     except Refusal as refusal:
-        path = name + refusal.path if name else refusal.where
-        message = f"{path or 'The value'} {refusal}. Change the value, or its annotation."
-        raise InvalidArgumentError(message, {"path": path}) from None
+        raise invalid(refusal, name) from None
+
+
+def invalid(refusal: Refusal, name: str) -> InvalidArgumentError:
+    path = name + refusal.path if name else refusal.where
+    return InvalidArgumentError(
+        f"{path or 'The value'} {refusal}. Change the value, or its annotation.", {"path": path}
+    )
+
+
+def declared_fields(kind: Any) -> dict[str, Any] | None:
+    """Return the fields of a dataclass or pydantic model, and None for any other type."""
+    if dataclasses.is_dataclass(kind):
+        return {field.name: field for field in dataclasses.fields(kind)}
+    return getattr(kind, "model_fields", None)
 
 
 def _parts(annotation: Any) -> tuple[Any, Any, tuple[Any, ...]]:
@@ -247,21 +260,32 @@ def _one_of(value: Any, annotation: Any, options: tuple[Any, ...]) -> Any:
         kind = _parts(option)[1]
         if isinstance(value, dict):
             # A model ignores unknown fields, so the first that validates could lose some.
-            return len(value.keys() ^ getattr(kind, "model_fields", value).keys())
+            fields = declared_fields(kind)
+            return 0 if fields is None else len(value.keys() ^ fields.keys())
         return kind is not type(value)
 
     closest = None
-    for option in sorted(options, key=distance):
-        try:
-            return _convert(value, option)
-        except Refusal as refusal:
-            if len(refusal.path) > len(closest.path if closest else ""):
-                closest = refusal
+    for _, equally_near in groupby(sorted(options, key=distance), distance):
+        fits: list[Any] = []
+        for option in equally_near:
+            if fits and declared_fields(_parts(option)[1]) is None:
+                continue
+            try:
+                fits.append(_convert(value, option))
+            except Refusal as refusal:
+                if len(refusal.path) > len(closest.path if closest else ""):
+                    closest = refusal
+        classes = [kind.__name__ for kind in dict.fromkeys(map(type, fits)) if declared_fields(kind) is not None]
+        if len(classes) > 1:
+            raise Refusal(f"fits {' and '.join(classes)} alike. These must differ in a field, such as a Literal")
+        if fits:
+            return fits[0]
     raise closest or _wrong(value, annotation)
 
 
 @lru_cache(1024)
 def _adapter(annotation: Any) -> Any:
+    check_pydantic()
     try:
         return import_module("pydantic").TypeAdapter(annotation)
     except (ImportError, TypeError, RuntimeError) as error:

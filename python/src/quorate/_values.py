@@ -11,9 +11,10 @@ import dataclasses
 import json
 import math
 import re
+import sys
 from base64 import b64decode, b64encode
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -26,6 +27,7 @@ from zoneinfo import ZoneInfo
 from .errors import QuorateError, RemoteError, UnsupportedValueError, from_thrown
 
 _NOTE, _VALUE, _EXACT = "quorate.note", "quorate.value", "quorate.python"
+_ORDER = "quorate.order"
 _SAFE = 2**53 - 1
 _TOO_LONG = 10**10_000
 # The node checks the 64 levels of a value. This ends cycles, and leaves room for a frame.
@@ -110,6 +112,34 @@ def dumps(value: object) -> str:
     return text.encode(errors="backslashreplace").decode()
 
 
+def ordered(value: object, shared: Container[str] = ()) -> Foreign:
+    """Return a value that only Python reads, with the order of its keys: JavaScript sorts those like '12'.
+
+    Other languages would see that as one more key, so the fields in `shared` go without it.
+    """
+    plain = json.loads(dumps(value))
+    _add_order(plain, shared)
+    return Foreign(plain)
+
+
+def _add_order(part: Any, shared: Container[str] = ()) -> None:
+    if type(part) is list:
+        for item in part:
+            _add_order(item)
+    elif type(part) is dict:
+        for name, item in part.items():
+            if name not in shared:
+                _add_order(item)
+        if len(part) > 1 and any(map(str.isdecimal, part)):
+            part[_ORDER] = [name for name in part if name != _NOTE]
+
+
+def check_pydantic() -> None:
+    version = getattr(sys.modules.get("pydantic"), "VERSION", None)
+    if version and [int(number) for number in re.findall(r"\d+", version)[:2]] < [2, 11]:
+        raise ImportError(f"Quorate needs pydantic 2.11 or newer, but found {version}. Run: pip install -U pydantic")
+
+
 def _lower(value: Any, depth: int, exact: bool) -> Any:
     kind = type(value)
     if kind is str or kind is bool or value is None:
@@ -170,7 +200,7 @@ def _lower_dict(value: dict[Any, Any], depth: int, exact: bool) -> Any:
             if type(part) is float and part.is_integer():
                 floats.append(name)
         fields[name] = part
-    if _NOTE in fields or _VALUE in fields or _EXACT in fields:
+    if _NOTE in fields or _VALUE in fields or _EXACT in fields or _ORDER in fields:
         raise Refusal("has a key that begins with 'quorate.', which is reserved. Rename it")
     if floats:
         fields[_NOTE] = {"floats": sorted(floats)}
@@ -234,6 +264,8 @@ def _data_of(value: Any) -> Any:
             return base(value)
     if package == "ipaddress" or hasattr(kind, "unicode_string"):  # The URLs of pydantic.
         return str(value)
+    if hasattr(kind, "__fields__"):  # A model of pydantic 1.
+        check_pydantic()
     advice = "Send plain data, a dataclass or a pydantic model"
     if isawaitable(value):
         advice = "Await it first"
@@ -308,6 +340,9 @@ def _raise(part: Any) -> Any:
 
 
 def _raise_fields(fields: dict[str, Any]) -> dict[str, Any]:
+    if type(order := fields.get(_ORDER)) is list:
+        fields = {name: None for name in order if type(name) is str and name in fields} | fields
+        del fields[_ORDER]
     return {name: _raise(part) for name, part in fields.items() if name != _NOTE}
 
 

@@ -5,7 +5,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Any, Generic
 
-from ._fields import Duration, T, given, milliseconds, typed
+from ._fields import Duration, T, given, milliseconds, one_message, typed
 from ._requests import Requests
 from .errors import QuorateError, from_code
 from .runs import Run
@@ -38,6 +38,7 @@ class Method:
         self._target = target
         self._name = name
 
+    @one_message
     async def __call__(
         self,
         message: object = ...,
@@ -53,6 +54,7 @@ class Method:
         )
         return typed(reply.get("result"), returns)
 
+    @one_message
     async def stream(
         self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
     ) -> AsyncGenerator[T, None]:
@@ -61,6 +63,7 @@ class Method:
             async for item in items:
                 yield typed(item, of)
 
+    @one_message
     async def start(
         self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
     ) -> Run[T]:
@@ -98,6 +101,7 @@ class AgentRef:
             raise AttributeError(method)
         return self[method]
 
+    @one_message
     async def __call__(
         self, message: object = ..., /, *, returns: type[T] | None = None, timeout: Duration | None = None
     ) -> T:

@@ -1,13 +1,16 @@
 """Maps that all nodes share."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Generic
+from typing import Any, Generic
 
 from ._fields import T, given, typed
 from ._requests import Requests
+from ._storing import check_storable
 from .errors import NotFoundError
+
+_PAGE = 512
 
 
 @dataclass(frozen=True)
@@ -49,6 +52,7 @@ class Map(Generic[T]):
 
     async def set(self, key: str, value: T, *, if_version: int | None = None) -> int:
         """Return the new version. Raises `ConflictError` unless the entry has `if_version`, where 0 means absent."""
+        check_storable(value, self._of or Any, "value")
         fields = {"map": self.name, "key": key, "value": value, **given(ifVersion=if_version)}
         return int((await self._requests.ask("map/set", fields, lane=("map", self.name, key)))["version"])
 
@@ -62,13 +66,34 @@ class Map(Generic[T]):
             return False
         return True
 
-    async def entries(self, *, prefix: str = "", limit: int | None = None) -> AsyncGenerator[Entry[T], None]:
-        """Yield the entries in the order of their keys."""
-        for one in await self._requests.ask("map/list", given(map=self.name, prefix=prefix or None, limit=limit)):
+    async def entries(
+        self, *, prefix: str = "", after: str | None = None, limit: int | None = None
+    ) -> AsyncGenerator[Entry[T], None]:
+        """Yield the entries in the order of their keys, beginning behind `after`. They are read in pages."""
+        count = 0
+        async for one in self._listed(prefix, after=after, page=_PAGE if limit is None else min(limit, _PAGE)):
             if not one.get("omittedBytes"):
                 yield Entry(one["key"], typed(one.get("value"), self._of), one["version"])
             elif entry := await self.entry(one["key"]):
                 yield entry
+            else:
+                continue
+            if (count := count + 1) == limit:
+                return
+
+    async def _listed(
+        self, prefix: str, *, after: str | None = None, page: int = _PAGE
+    ) -> AsyncIterator[dict[str, Any]]:
+        """Yield keys and versions in pages that grow, without loading large values."""
+        while True:
+            found = await self._requests.ask(
+                "map/list", given(map=self.name, prefix=prefix or None, after=after, limit=page)
+            )
+            for one in found:
+                yield one
+            if len(found) < page:
+                return
+            after, page = found[-1]["key"], min(_PAGE, page * 8)
 
     async def watch(self, key: str | None = None, *, prefix: str = "") -> AsyncGenerator[Change[T], None]:
         """Yield the present entries, and then each change."""

@@ -8,7 +8,7 @@ import quorate as aio
 
 from ._blocking import Handle, blocking, giving, iterate, iterating, wait
 from ._connection import Token
-from ._fields import Duration, T
+from ._fields import Duration, T, one_message
 
 # Methods that take a type are written out, since type checkers lose its default in a derived signature.
 
@@ -102,16 +102,19 @@ class Method(Handle[aio.Method]):
     def attach(self, idempotency_key: str, *, returns: type[T] | None = None) -> Run[T]:
         return Run(wait(self._inner.attach(idempotency_key, returns=returns)))
 
+    @one_message
     def start(
         self, message: object = ..., /, *, returns: type[T] | None = None, idempotency_key: str | None = None
     ) -> Run[T]:
         return Run(wait(self._inner.start(message, returns=returns, idempotency_key=idempotency_key)))
 
+    @one_message
     def stream(
         self, message: object = ..., /, *, of: type[T] | None = None, timeout: Duration | None = None
     ) -> Generator[T, None, None]:
         return iterate(self._inner.stream(message, of=of, timeout=timeout))
 
+    @one_message
     def __call__(
         self,
         message: object = ...,
@@ -130,6 +133,7 @@ class AgentRef(Handle[aio.AgentRef]):
     __getitem__ = giving(Method, aio.AgentRef.__getitem__)
     __iter__ = None
 
+    @one_message
     def __call__(
         self, message: object = ..., /, *, returns: type[T] | None = None, timeout: Duration | None = None
     ) -> T:

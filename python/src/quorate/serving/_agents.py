@@ -47,14 +47,16 @@ class Agent(Generic[T]):
 
 async def save_changes() -> None:
     state = writable_state()
-    if not state.is_durable and state.has_changed():
+    if not state.is_durable and (state.has_made_defaults or state.has_changed()):
+        stored = state.to_store()
         # Before the answer, because the save counts also if this call is cancelled meanwhile.
         before, state.known, state.has_list_changes = state.known, state.text(), False
         try:
-            await current()._ask("save", state.sent)
+            await current()._ask("save", stored)
         except Exception:
             state.known = before
             raise
+        state.has_made_defaults = False
 
 
 def require_async(function: object) -> None:

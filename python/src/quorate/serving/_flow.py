@@ -8,11 +8,16 @@ from functools import partial
 from typing import Any, NoReturn, TypedDict, Unpack, overload
 
 from .._fields import Duration, T, given, milliseconds, typed
+from .._storing import check_storable
 from .._types import convert
-from .._values import Exact
+from .._values import Exact, ordered
+from ..errors import InvalidArgumentError
+from ._link import NonRetryableError, log
 from ._run import Run
 from ._signature import result_type
 from ._work import invoke
+
+_MISFIT = "quorate.misfit"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -76,7 +81,7 @@ class Flow:
             if kind is Any and (dataclasses.is_dataclass(result) or hasattr(type(result), "model_dump")):
                 text = f"The result of step '{name}' arrives as a dict. Pass returns={type(result).__name__}."
                 warnings.warn(text, stacklevel=1)
-            return Exact(result)
+            return _entry(result, kind, name)
 
         times = given(backoffMs=milliseconds(options.get("backoff")), timeoutMs=milliseconds(options.get("timeout")))
         number, outcome = run.call(
@@ -84,8 +89,8 @@ class Flow:
         )
         run.steps[number] = name, attempt
         if undo:
-            run.undos[number] = name, lambda result: invoke(partial(undo, convert(result, kind)))
-        return convert(await outcome, kind, name)
+            run.undos[number] = name, lambda result: invoke(partial(undo, _for_undo(result, kind, name)))
+        return _result(await outcome, kind, name)
 
     async def sleep(self, duration: Duration) -> None:
         """Wait, even for weeks. `flow.sleep(due - flow.now)` waits until a time."""
@@ -112,3 +117,34 @@ class Flow:
         """Start this run again with an empty history. For loops that never end."""
         await self._run.call("continue", value=input, **self._run.state_fields())[1]
         raise AssertionError("The node answers this call only with an error.")
+
+
+def _entry(result: object, kind: Any, name: str) -> object:
+    """Return what the journal gets. The step has had its effect, so a result that does not fit is stored too."""
+    try:
+        value = ordered(Exact(result))
+    except Exception as error:  # A model's own serializer or validator may raise anything.
+        raise NonRetryableError(str(error)) from error
+    try:
+        check_storable(Exact(result), kind, name)
+    except Exception as error:
+        return {_MISFIT: str(error), "value": value}
+    return value
+
+
+def _is_misfit(entry: object) -> bool:
+    return isinstance(entry, dict) and _MISFIT in entry
+
+
+def _result(entry: Any, kind: Any, name: str) -> Any:
+    if _is_misfit(entry):
+        raise InvalidArgumentError(f"The result of step '{name}' does not fit its type: {entry[_MISFIT]}")
+    return convert(entry, kind, name)
+
+
+def _for_undo(entry: Any, kind: Any, name: str) -> Any:
+    try:
+        return _result(entry, kind, name)
+    except InvalidArgumentError as error:
+        log.warning("The undo of step '%s' gets plain data. %s", name, error)
+        return entry["value"] if _is_misfit(entry) else entry

@@ -15,19 +15,26 @@ else:
     _Base = asyncio.AbstractEventLoop
 
 
-def _outside_of_step() -> NotPermittedError:
+def outside_of_step() -> NotPermittedError:
     return NotPermittedError(
-        "A workflow or durable method has used the mesh, the network or a thread outside of a step, "
-        "which each replay would repeat. Move that into flow.step."
+        "A workflow or durable method waits outside of a step for the mesh, the network, a thread, or an asyncio "
+        "lock, semaphore, queue or event that it shares with other code. That cannot be replayed. "
+        "Move it into flow.step."
     )
 
 
 class FlowLoop(_Base):
-    def __init__(self, sleep: Callable[[float], asyncio.Future[Any]], fail: Callable[[Exception], None]) -> None:
+    def __init__(
+        self,
+        sleep: Callable[[float], asyncio.Future[Any]],
+        fail: Callable[[Exception], None],
+        is_resting: Callable[[], bool],
+    ) -> None:
         self.now = 0.0
         self.tasks: set[asyncio.Task[Any]] = set()
         self._sleep = sleep
         self._fail = fail
+        self._is_resting = is_resting
         self._home = asyncio.get_running_loop()
         self._loop = cast(asyncio.AbstractEventLoop, self)
         self._ready: deque[tuple[asyncio.Handle, Context, Callable[..., object], tuple[Any, ...]]] = deque()
@@ -47,6 +54,8 @@ class FlowLoop(_Base):
         context = copy_context() if context is None else context
         handle = asyncio.Handle(callback, args, self._loop, context)
         self._ready.append((handle, context, callback, args))
+        if self._is_resting():
+            self._home.call_soon_threadsafe(self._fail, outside_of_step())
         return handle
 
     def call_later(
@@ -74,10 +83,10 @@ class FlowLoop(_Base):
         return task
 
     def call_soon_threadsafe(self, *_: object, **__: object) -> None:
-        self._home.call_soon_threadsafe(self._fail, _outside_of_step())
+        self._home.call_soon_threadsafe(self._fail, outside_of_step())
 
     def run_in_executor(self, *_: object, **__: object) -> NoReturn:
-        raise _outside_of_step()
+        raise outside_of_step()
 
     getaddrinfo = create_connection = sock_connect = subprocess_exec = subprocess_shell = run_in_executor
 

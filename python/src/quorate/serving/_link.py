@@ -40,6 +40,9 @@ def described(error: BaseException) -> Message:
         thrown: Message = frozen(error).json["$error"]
     except UnsupportedValueError:
         thrown = {"name": type(error).__name__, "message": ascii(str(error))}
+    # Failures quote only the message, and these say nothing without their type.
+    if not thrown["message"] or isinstance(error, KeyError) or thrown["message"].isdecimal():
+        thrown["message"] = f"{thrown['name']}({thrown['message']})"
     if isinstance(error, NonRetryableError):
         thrown["base"] = "NonRetryableError"
     return thrown | {"message": thrown["message"][:4096]}

@@ -6,6 +6,8 @@ from datetime import datetime
 from typing import Any, Generic
 
 from .._fields import Duration, T, given, milliseconds, moment, typed
+from .._storing import check_storable
+from .._values import ordered
 from ..errors import NotPermittedError
 from ._link import described
 from ._state import State
@@ -58,7 +60,10 @@ class AgentList(Generic[T]):
         await self.extend([item])
 
     async def extend(self, items: Iterable[T]) -> None:
-        await self._change("list.push", list(items))
+        added = list(items)
+        for item in added:
+            check_storable(item, self._of or Any, "item")
+        await self._change("list.push", ordered(added))
 
     async def truncate(self, length: int) -> None:
         """Keep only the first items."""

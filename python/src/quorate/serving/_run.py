@@ -2,13 +2,14 @@
 
 import asyncio
 import itertools
+import re
 from collections import deque
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
 from ..errors import InvalidArgumentError
-from ._flow_loop import FlowLoop
+from ._flow_loop import FlowLoop, outside_of_step
 from ._link import Link, Message, described, frozen, log, settle
 from ._resources import misplaced_change
 from ._work import Work, context_of
@@ -18,7 +19,7 @@ class Run:
     def __init__(self, link: Link, start: Message) -> None:
         self.start = start
         self.work = Work(start, self._ask)
-        self.loop = FlowLoop(self.sleep, self._fail)
+        self.loop = FlowLoop(self.sleep, self._fail, lambda: not self._is_in_turn and not self._has_ended)
         self.loop.now = start["now"] / 1000
         self.steps: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
         self.undos: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
@@ -66,11 +67,11 @@ class Run:
         return await outcome
 
     def state_fields(self) -> Message:
-        return {"state": self.work._state.sent} if self.work._state else {}
+        return {"state": self.work._state.to_store()} if self.work._state else {}
 
     def check_state(self) -> None:
         """The code runs only in turns, so a change between them comes from a step."""
-        if self.work._state and self.work._state.has_changed():
+        if not self._has_ended and self.work._state and self.work._state.has_changed():
             raise misplaced_change(self.work._state, in_step=True)
 
     async def _main(self, code: Callable[[], Awaitable[Any]]) -> None:
@@ -86,6 +87,8 @@ class Run:
             return
         self._has_ended = True
         log.error("Run '%s' has failed.", self.start["run"], exc_info=error)
+        if isinstance(error, RuntimeError) and re.search("to a different (event )?loop", str(error)):
+            error = outside_of_step()
         end = {"type": "end", "id": self.start["id"], "error": described(error)}
         if self._is_in_turn:
             self._calls.append(end)
@@ -124,6 +127,8 @@ class Run:
             if not self._has_ended:
                 self.check_state()
                 self.loop.run_until_idle()
+            if not (self._has_ended or self._open or self._asks):
+                raise outside_of_step()
             if self.work._state and not self._has_ended:
                 self.work._state.known = self.work._state.text()
         except Exception as error:

@@ -12,10 +12,12 @@ from typing import Any, TypeVar
 from .._connection import pauses
 from .._fields import Duration, given, milliseconds, seconds
 from .._requests import Requests
+from .._storing import check_storable
 from .._types import convert
+from .._values import ordered
 from ..errors import AlreadyExistsError, InvalidArgumentError, QuorateError
 from ._agents import Agent, Coroutines, is_durable, methods_of, require_async, state_type
-from ._link import frozen, log
+from ._link import log
 from ._session import Definition, Session
 from ._signature import Signature
 
@@ -72,12 +74,13 @@ class Serving:
             if kind and issubclass(kind, Agent):
                 definition.kind, definition.state_type = kind, state_type(kind)
                 first = convert({}, definition.state_type, "state") if initial_state is None else initial_state
+                check_storable(first, definition.state_type, "state")
                 shown = {key: first.get(key) if isinstance(first, dict) else getattr(first, key) for key in publish}
                 offer |= given(
                     type="kind",
                     idleMs=milliseconds(30 if idle is None else idle),
                     concurrency=1 if concurrency is None and not definition.is_durable else concurrency,
-                    initialState=None if initial_state is None else frozen(initial_state),
+                    initialState=None if initial_state is None else ordered(initial_state, publish),
                     publish=shown or None,
                 )
             elif definition.is_durable or publish or given(idle=idle, state=initial_state, concurrency=concurrency):

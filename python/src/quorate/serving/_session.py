@@ -9,6 +9,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from .._requests import Requests
+from .._values import loads
 from ._agents import is_durable, save_changes
 from ._flow import Flow
 from ._link import Link, Message, described, log
@@ -97,7 +98,7 @@ class Session:
                 self._step(message, self._runs[message["parent"]])
             case "run":
                 run = self._runs[message["id"]] = Run(self._link, message)
-                run.begin(lambda: self._bound(message, Flow(run))())
+                run.begin(partial(self._run_code, message, Flow(run)))
             case "outcome" if message["id"] in self._runs:
                 self._runs[message["id"]].on_outcome(message)
             case "answer":
@@ -152,6 +153,13 @@ class Session:
         work = self._begin(message, f"The {message['type']} '{name}' of run '{run.start['run']}'", perform)
         work.subject, work._state = run.work.subject, run.work._state
 
+    async def _run_code(self, message: Message, flow: Flow) -> object:
+        code, state = self._bound(message, flow), current()._state
+        if state and state.has_made_defaults:
+            # A replay would make others, and only the end of the run stores the state.
+            state.load(await flow.step("state defaults", lambda: loads(state.known)))
+        return await code()
+
     async def _task(self, message: Message) -> object:
         return await invoke(self._bound(message))
 
@@ -168,7 +176,13 @@ class Session:
             # With durable methods, each call has a copy of its own.
             if durable or instance.state is None:
                 stored = message.get("state", instance.stored)
-                instance.state = State(message["agent"], stored, definition.state_type, is_durable=durable)
+                instance.state = State(
+                    message["agent"],
+                    stored,
+                    definition.state_type,
+                    definition.offer.get("publish", ()),
+                    is_durable=durable,
+                )
             current()._state = instance.state
             if instance.agent is None:
                 instance.agent = definition.kind()

@@ -75,8 +75,13 @@ async def in_thread(function: Callable[[], Any]) -> Any:
     except asyncio.CancelledError:
         # It still counts for `concurrency`, and may still use its agent's state.
         await asyncio.wait([running])
-        if not running.exception() and inspect.iscoroutine(running.result()):
-            running.result().close()
+        if running.exception():
+            raise
+        result = running.result()
+        if inspect.iscoroutine(result):
+            result.close()
+        elif current()._type in ("step", "undo") and not inspect.isawaitable(result):
+            return result  # It has had its effect, and only what the journal has is undone.
         raise
 
 
