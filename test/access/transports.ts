@@ -1,7 +1,9 @@
 /** One request with a token, over each transport of the operations. Of a stream, only the first item is read. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { httpHandler, serveClients } from '../../src/http.ts';
 import type { Mesh } from '../../src/index.ts';
@@ -20,6 +22,8 @@ const http: Transport = async (mesh) => {
   const answer = httpHandler(mesh, { token: ownToken, admin: true, requestsPerSecond: 1e6 });
   return {
     as: (token) => async (route, input, key) => {
+      // Without a socket, thousands of requests would keep all timers from running, and leases would expire.
+      await setImmediate();
       const headers = { authorization: `Bearer ${token}`, ...(key && { 'idempotency-key': key }) };
       const response = await answer(
         new Request(`http://api/v1/${route}`, { method: 'POST', headers, body: JSON.stringify(input) }),
@@ -42,13 +46,15 @@ const webSocket: Transport = async (mesh) => {
       const ws = new WebSocket(url, { headers: { authorization: `Bearer ${token}` } });
       ws.on('message', (data) => ws.emit(`frame ${JSON.parse(`${data}`).id}`, JSON.parse(`${data}`)));
       const greeting = once(ws, 'frame undefined');
+      const closed = new AbortController();
+      ws.on('close', (code) => closed.abort(`closed with ${code}`));
       let count = 0;
       return async (op, args, key) => {
         let [frame] = await greeting;
         if (frame.type === 'ready') {
           const id = ++count;
           ws.send(JSON.stringify({ type: 'request', id, op, args, key }));
-          [frame] = await once(ws, `frame ${id}`);
+          [frame] = await once(ws, `frame ${id}`, { signal: closed.signal });
           if (frame.type === 'item') ws.send(JSON.stringify({ type: 'cancel', id }));
         }
         return { status: frame.error?.status ?? 200, body: frame.error ?? frame.value };
