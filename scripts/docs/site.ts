@@ -75,7 +75,7 @@ const app = await Application.bootstrap({
   sort: ['documents-first'],
   navigation: { includeGroups: true },
   headings: { readme: false },
-  highlightLanguages: ['ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'html'],
+  highlightLanguages: ['python', 'ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'html'],
   ignoredHighlightLanguages: ['hex', 'mermaid'],
   markdownItLoader: keepCodeInHeadings,
   searchInComments: true,
