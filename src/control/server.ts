@@ -79,7 +79,10 @@ export function serveControl<Custom>(controlled: Mesh<Custom>, options: ControlO
   return openControl(controlled, options);
 }
 
-/** `onUpgrade` takes over each connection that begins with an HTTP request, paused and unread. */
+/**
+ * `onUpgrade` takes over each connection that begins with an HTTP request, paused and unread.
+ * @internal Its type would lead the declarations that pages use to Node.js.
+ */
 export async function openControl<Custom>(
   controlled: Mesh<Custom>,
   options: ControlOptions,
