@@ -7,7 +7,16 @@ const name = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const number = v.exactOptional(v.number());
 const flag = v.exactOptional(v.boolean());
 const value = v.optional(v.unknown());
-const fields = v.record(v.string(), v.any());
+/** Valibot would take a list for an object. */
+const notAList = <Schema extends v.GenericSchema>(schema: Schema) =>
+  v.intersect([
+    v.pipe(
+      v.unknown(),
+      v.check((given) => !Array.isArray(given), 'must be an object'),
+    ),
+    schema,
+  ]);
+const fields = notAList(v.record(v.string(), v.any()));
 const description = v.exactOptional(v.string());
 
 const ofAgents = {
@@ -16,9 +25,11 @@ const ofAgents = {
   capabilities: v.exactOptional(v.array(v.string())),
   timeoutMs: number,
   /** A function has one method, with the empty name. */
-  methods: v.record(
-    v.string(),
-    v.strictObject({ description, inputSchema: v.exactOptional(fields), streams: flag, durable: flag }),
+  methods: notAList(
+    v.record(
+      v.string(),
+      notAList(v.strictObject({ description, inputSchema: v.exactOptional(fields), streams: flag, durable: flag })),
+    ),
   ),
 };
 
