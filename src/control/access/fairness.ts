@@ -1,7 +1,8 @@
 /** Counts what each subject uses of one node, over all transports and tokens. */
-import { LRUCache } from 'lru-cache';
+
 import type { ClientLimits, Principal } from '../../base/access/access.ts';
 import { defaultLimits } from '../../base/access/grant.ts';
+import { keepNewest } from '../../base/collections/newest.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
@@ -19,6 +20,8 @@ type Counted = 'connections' | 'openRequests';
 type Client = Pick<Principal, 'subject' | 'limits'>;
 
 const burstSeconds = 10;
+/** Beyond this, the subject that came first gets a fresh burst. */
+const maxSubjects = 50_000;
 const mostOfWorker = 16_384;
 
 function beyond({ limits }: Client, limit: keyof ClientLimits, retryAfterMs = 1_000): QuorateError {
@@ -30,7 +33,7 @@ export class Fairness {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #open = new Map<string, Record<Counted | 'bytes', number>>();
   /** They outlast connections, so that connecting again gives no fresh burst. */
-  readonly #rates = new LRUCache<string, TokenBucket>({ max: 50_000 });
+  readonly #rates = new Map<string, TokenBucket>();
   /** How many sessions each subject serves. */
   readonly #workers = new Map<string, number>();
 
@@ -61,7 +64,7 @@ export class Fairness {
     let bucket = this.#rates.get(client.subject);
     if (bucket === undefined) {
       bucket = new TokenBucket({ rate, capacity, tokens: capacity, now });
-      this.#rates.set(client.subject, bucket);
+      keepNewest(this.#rates, client.subject, bucket, maxSubjects);
     }
     bucket.reshape(rate, capacity, now);
     if (!bucket.take(1, now)) throw beyond(client, 'requestsPerSecond', Math.ceil(bucket.waitMs(1, 0, now)));
