@@ -38,7 +38,7 @@ class Rows(Map[Any]):
         if isinstance(mesh, sync.Mesh):
             mesh = mesh._inner
         if not isinstance(mesh, Mesh):
-            raise InvalidArgumentError(f"A {type(mesh).__name__} is no mesh. Pass what quorate.connect() returns.")
+            raise InvalidArgumentError(f"A {type(mesh).__name__} is not a mesh. Pass what quorate.connect() returns.")
         super().__init__(mesh._requests, name, None)
 
     listed = Map[Any]._listed

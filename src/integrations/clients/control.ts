@@ -24,7 +24,7 @@ async function upgrader(mesh: Mesh): Promise<Server> {
   const token = randomUUID();
   const gateway = serveClients(mesh, { token, admin: true });
   return createServer(({ socket }) => socket.destroy()).on('upgrade', (request, socket, head) => {
-    // Whoever can open the socket controls the node. A client that brings a token gets only its grant.
+    // Anyone who can open the socket controls the node. A client that brings a token gets only its grant.
     request.headers.authorization ??= `Bearer ${token}`;
     gateway.upgrade(request, socket, head);
   });

@@ -26,7 +26,7 @@ export function yjsProtocol(mesh: Mesh, url: string): Protocol | undefined {
     closeCodes: { 429: tryAgainLater },
     open(line) {
       const name = attempt(() => decodeURIComponent(room), URIError);
-      if (!name) throw refusal(400, 'INVALID_ARGUMENT', 'This room is no name. Pass it through encodeURIComponent.');
+      if (!name) throw refusal(400, 'INVALID_ARGUMENT', 'Invalid room name. Pass it through encodeURIComponent.');
       refuseInternal({ name });
       if (line.client) demand(line.client, { verb: 'read', resource: 'documents', name });
       return new Provided(mesh, line, name);

@@ -109,7 +109,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   verdict: Promise<StandardSchemaV1.Result<unknown>> | undefined = undefined;
   /** The keyed run that this invocation waits for, if it has an idempotency key. */
   joined: { leave(waiter: Invocation, error: QuorateError): void } | undefined = undefined;
-  /** The sender, if it is no agent (see `Confirm`). */
+  /** The sender, if it is not an agent (see `Confirm`). */
   confirmedSender: string | undefined = undefined;
   /** See `ifHandlerThrows`. */
   onThrow: Set<() => void> | undefined = undefined;

@@ -19,7 +19,7 @@ _PAGE = 100
 def own_state() -> State:
     state = current()._state
     if state is None:
-        raise RuntimeError("This is no call of an agent. Reach the agent through mesh.agents.get.")
+        raise RuntimeError("This code runs outside an agent call. Reach the agent through mesh.agents.get.")
     return state
 
 

@@ -131,7 +131,7 @@ class Session:
         try:
             value = task.result()
         except (SystemExit, KeyboardInterrupt):
-            return  # The process ends, which is no failure of its work.
+            return  # The process ends, but its work has not failed.
         except BaseException as error:
             if not work.cancelled:
                 log.exception("%s has failed.", task.get_name())
