@@ -17,6 +17,7 @@ export type ErrorCode =
   | 'PORT_IN_USE'
   | 'DATA_DIR_LOCKED'
   | 'DATA_DIR_UNUSABLE'
+  | 'ARCHIVE_UNAVAILABLE'
   | 'KEY_INVALID'
   | 'IDENTITY_IN_USE'
   | 'WRONG_MESH'

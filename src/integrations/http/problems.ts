@@ -77,6 +77,7 @@ export const statuses: Readonly<Record<ErrorCode, number>> = {
   REJECTED: 503,
   NO_VALIDATORS: 503,
   NO_QUORUM: 503,
+  ARCHIVE_UNAVAILABLE: 503,
   VALIDATOR_FAILED: 503,
   STATE_MACHINE_MISSING: 503,
   UNKNOWN_OUTCOME: 504,
