@@ -17,7 +17,8 @@ import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
 import { keyOf } from './carrier.ts';
 import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
-import type { FetchChunks, Flaw } from './tree-walk.ts';
+import { type FetchChunks, type Flaw, localFirst } from './tree-walk.ts';
+import type { ValueArchive } from './value-archive.ts';
 import { type Round, scrubForEver } from './value-scrub.ts';
 import { ValueStore } from './value-store.ts';
 
@@ -41,6 +42,7 @@ export interface Supply {
 export interface ValueReplicatorParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | 'known'> {
   readonly store: ChunkStore;
   readonly values: MachineValues;
+  readonly archive?: ValueArchive | undefined;
   /** Asks `first`, if given, and then the validators. */
   readonly supply: (first: NodeId | undefined, signal: AbortSignal) => Supply;
   /** False while the rows are being repaired. `values` then knows none. */
@@ -103,6 +105,17 @@ export class ValueReplicator {
   /** How many of those no other validator has either. */
   get lost(): number {
     return Math.min(this.#lost, this.missing);
+  }
+
+  /** The size of the used values that are only in the archive. */
+  get coldBytes(): number {
+    return 0;
+  }
+
+  /** Reads from this disk, and then from the other validators. It counts as no use, and wakes nothing cold. */
+  source(signal: AbortSignal): Supply {
+    const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
+    return { fetch: localFirst(this.#pacer, (hash) => this.chunk(hash), fetch, signal), isExhausted };
   }
 
   /** Call it at the start, and whenever the machine's state was replaced. */
