@@ -201,7 +201,7 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
 ): Promise<Mesh<Custom, Services>> {
   const problem = runtimeProblem();
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
-  const resolved = resolveOptions(options);
+  const resolved = resolveOptions(options, process.env);
   const start = () => startNode(resolved) as Promise<Mesh<Custom, Services>>;
   return resolved.reuse ? reused(resolved as ResolvedOptions<unknown>, start) : start();
 }

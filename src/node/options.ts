@@ -61,6 +61,27 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly dataDir?: string;
   /**
+   * Backs the mesh up continuously to `s3://bucket/prefix` or a folder, and moves unused large values there. Give the
+   * same one to every node that may be a validator. Default: `QUORATE_ARCHIVE`, which `false` ignores.
+   */
+  readonly archive?:
+    | string
+    | false
+    | undefined
+    | {
+        /** Default: `QUORATE_ARCHIVE`. */
+        readonly url?: string;
+        /** How far back a restore can go, in milliseconds; at least a minute. Default 7 days. */
+        readonly keepMs?: number;
+        /** How long an unused large value stays on the validators' disks, in milliseconds. Default 1 hour. */
+        readonly coldAfterMs?: number;
+      };
+  /**
+   * Encrypts the data directory and the archive (`quorate keygen --encryption`). To change the key, give a list with
+   * the new one first. Default: `QUORATE_ENCRYPTION_KEY`, or the file that `QUORATE_ENCRYPTION_KEY_FILE` names.
+   */
+  readonly encryptionKey?: string | readonly string[] | undefined;
+  /**
    * Multiaddrs to listen on. Use `['/ip4/0.0.0.0/tcp/4700']` to accept connections from a network. An address that ends
    * in `/ws` accepts WebSockets. Default `['/ip4/127.0.0.1/tcp/0']`: a free port on loopback, so that nothing is
    * exposed by accident.
@@ -269,6 +290,9 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly capacity: Readonly<Record<string, number>>;
   readonly measureCapacity: boolean;
   readonly dataDir: string | undefined;
+  readonly archive: { readonly url: string; readonly keepMs: number; readonly coldAfterMs: number } | undefined;
+  /** Only the option. `readEncryptionKeys` adds the variables. */
+  readonly encryptionKey: string | readonly string[] | undefined;
   readonly listen: readonly string[];
   readonly announce: readonly string[];
   readonly relay: boolean;

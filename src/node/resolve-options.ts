@@ -1,4 +1,4 @@
-/** Validates the options of `createMesh` once. All defaults are in this file, and other code assumes valid options. */
+/** Validates the options of `createMesh` once. Other code assumes valid options, with their defaults. */
 import { multiaddr } from '@multiformats/multiaddr';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
@@ -10,6 +10,7 @@ import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
+import { resolveArchive, storageProblems } from './storage-options.ts';
 
 function isMultiaddr(text: string): boolean {
   // biome-ignore lint/plugin/no-swallowed-errors: the parser throws errors of many classes for invalid text.
@@ -154,6 +155,8 @@ const schema = v.object({
   ),
   measureCapacity: v.optional(v.boolean('must be true or false'), false),
   dataDir: v.optional(v.pipe(v.string('must be a path'), v.minLength(1, 'must not be empty'))),
+  archive: v.optional(v.unknown()),
+  encryptionKey: v.optional(v.unknown()),
   listen: v.optional(listenAddresses, ['/ip4/127.0.0.1/tcp/0']),
   announce: v.optional(addresses(16), []),
   relay: v.optional(v.boolean('must be true or false'), true),
@@ -195,6 +198,7 @@ const schema = v.object({
 
 /** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */
 const ofClusters = [
+  'encryptionKey',
   ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
   ...['validators', 'f', 'group', 'found', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
     (name) => `coordination.${name}`,
@@ -205,10 +209,17 @@ const ofClusters = [
  * Validates the options and applies the defaults. Throws one `INVALID_OPTIONS` error whose `data.fields` maps every
  * invalid field to its problem.
  */
-export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): ResolvedOptions<Custom> {
+export function resolveOptions<Custom>(
+  written: MeshOptions<Custom, unknown>,
+  env: NodeJS.ProcessEnv = {},
+): ResolvedOptions<Custom> {
   const options = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
   const parsed = v.safeParse(schema, options, { message: problemOf });
-  const fields = { ...problemsIn(parsed.issues), ...unknownIn(options, schema.entries, 'createMesh') };
+  const fields = {
+    ...problemsIn(parsed.issues),
+    ...unknownIn(options, schema.entries, 'createMesh'),
+    ...storageProblems(options ?? {}, env),
+  };
   for (const [group, { entries }] of Object.entries(groups)) {
     const given = options?.[group as keyof typeof groups];
     Object.assign(fields, unknownIn(given, entries, 'createMesh', `${group}.`));
@@ -246,6 +257,7 @@ export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): R
     coordination: agreement,
     ...rest
   } = parsed.output as v.InferOutput<typeof schema>;
+  const log = unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger));
   const isHybrid = rest.mode === 'hybrid';
   return {
     ...rest,
@@ -253,6 +265,8 @@ export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): R
     zone: zone ?? (isHybrid ? hostName() : 'default'),
     membership: { ...members, joinTimeoutMs: joinTimeoutMs ?? (isHybrid ? 0 : 10_000) },
     dataDir,
+    archive: resolveArchive(options, env, log),
+    encryptionKey: options.encryptionKey,
     networkKey: networkKey?.toLowerCase(),
     allow,
     coordination: {
@@ -266,7 +280,7 @@ export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): R
       group: agreement.group?.toLowerCase(),
     },
     metadata: metadata as StandardSchemaV1<unknown, Custom> | undefined,
-    logger: unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger)),
+    logger: log,
     logLevel: logLevel ?? 'debug',
     telemetry,
     signal,

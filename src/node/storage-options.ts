@@ -1,0 +1,73 @@
+/** Validates the options `archive` and `encryptionKey`, which a page does not have. */
+import { isAbsolute, relative, resolve, sep } from 'node:path';
+import * as v from 'valibot';
+import { custom, type Problems, problemOf, problemsIn, unknownIn } from '../base/checks/arguments.ts';
+import type { Logger } from '../base/reporting/log.ts';
+import { archiveFolder, archiveVariable, problemWithArchiveUrl } from '../storage/archive-url.ts';
+import { stateDirectory } from '../storage/state-directory.ts';
+import type { MeshOptions, ResolvedOptions } from './options.ts';
+
+export type StorageOptions = Pick<MeshOptions, 'mode' | 'dataDir' | 'archive' | 'encryptionKey'>;
+
+const hourMs = 3_600_000;
+const atLeast = (ms: number, problem: string) => v.pipe(v.number(problem), v.minValue(ms, problem));
+const archiveSchema = v.object({
+  url: custom<string>(problemWithArchiveUrl),
+  keepMs: v.optional(atLeast(60_000, 'must be at least a minute (60000 ms)'), 7 * 24 * hourMs),
+  coldAfterMs: v.optional(atLeast(0, 'must be 0 or more milliseconds, or Infinity'), hourMs),
+});
+
+const isLocal = ({ mode = 'local' }: StorageOptions): boolean => mode === 'local';
+
+/** Returns the option in its long form. */
+function archiveOf(options: StorageOptions, env: NodeJS.ProcessEnv): object | undefined {
+  const url = (!isLocal(options) && env[archiveVariable]) || undefined;
+  const { archive = url } = options;
+  if (archive === undefined || archive === false) return undefined;
+  const isLong = typeof archive === 'object' && archive !== null && !(archive instanceof URL);
+  return isLong ? { ...archive, url: archive.url ?? url } : { url: archive };
+}
+
+export function storageProblems(options: StorageOptions, env: NodeJS.ProcessEnv): Problems {
+  const problems: Problems = {};
+  const { archive: given, encryptionKey } = options;
+  const keys = [encryptionKey].flat();
+  if (encryptionKey !== undefined && (keys.length === 0 || keys.some((key) => typeof key !== 'string'))) {
+    problems['encryptionKey'] = 'must be a key (quorate keygen --encryption), or a list with the newest key first';
+  }
+  const archive = archiveOf(options, env);
+  if (archive === undefined) return problems;
+  if (isLocal(options)) return { ...problems, archive: `has no effect ${inLocalMode}, or leave it out` };
+  const parsed = v.safeParse(archiveSchema, archive, { message: problemOf });
+  const found = problemsIn(parsed.issues);
+  if (parsed.success && isLostWithNode(parsed.output.url, options.dataDir, env)) {
+    found['url'] = 'must be outside the data directory, or it is lost with it. Choose a bucket, or a shared disk';
+  }
+  const source = given === undefined ? archiveVariable : 'archive';
+  for (const [name, problem] of Object.entries(found)) problems[name === 'url' ? source : `archive.${name}`] = problem;
+  return { ...problems, ...unknownIn(archive, archiveSchema.entries, 'createMesh', 'archive.') };
+}
+
+const inLocalMode = "in mode 'local', which keeps everything in memory. Add mode: 'cluster'";
+
+function isLostWithNode(url: string, dataDir: unknown, env: NodeJS.ProcessEnv): boolean {
+  const [folder, home] = [archiveFolder(url), typeof dataDir === 'string' ? dataDir : stateDirectory(undefined, env)];
+  if (folder === undefined || home === undefined) return false;
+  const way = relative(home, folder);
+  return way.split(sep)[0] !== '..' && !isAbsolute(way);
+}
+
+/** Applies the defaults to options that have no problems. */
+export function resolveArchive(
+  options: StorageOptions,
+  env: NodeJS.ProcessEnv,
+  logger: Logger,
+): ResolvedOptions['archive'] {
+  if (isLocal(options) && options.archive === undefined && env[archiveVariable]) {
+    logger.warn(`Nothing is archived: ${archiveVariable} has no effect ${inLocalMode}, or archive: false.`);
+  }
+  const archive = v.parse(v.optional(archiveSchema), archiveOf(options, env));
+  // The validator may start after the working directory has changed.
+  const folder = archive && archiveFolder(archive.url);
+  return archive && { ...archive, url: folder === undefined ? archive.url : resolve(folder) };
+}
