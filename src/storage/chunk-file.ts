@@ -4,13 +4,14 @@
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { open, rm, stat, writeFile } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { type ChunkStore, type ChunkView, isHash } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
+import type { Cipher } from './encryption/cipher.ts';
 import { makeDirectory } from './log-files.ts';
 import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
@@ -18,16 +19,17 @@ import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind
 
 /**
  * Opens the store. The file (0600) and its folder are created at the first write. Only one store may have a file open.
+ * A cipher seals each record before SQLite sees it. Names stay plain, so they may hold only hashes and numbers.
  * Failures are `DATA_DIR_UNUSABLE`: with the system's error as the cause, or with `data.reason` 'damaged'.
  */
-export async function openChunkFile(file: string): Promise<ChunkStore> {
+export async function openChunkFile(file: string, cipher?: Cipher): Promise<ChunkStore> {
   const path = resolve(file);
   try {
     const found = await ifThere(stat(path));
-    if (found === undefined) return new WriteBehindStore(new ChunkFile(path, undefined, 0));
+    if (found === undefined) return new WriteBehindStore(new ChunkFile(path, cipher, undefined, 0));
     // A killed process may have left a write that can be read, but would not survive a power cut.
     const logBytes = (await ifThere(sync(`${path}-wal`))) ?? 0;
-    const medium = new ChunkFile(path, new Reader(path), found.size + logBytes);
+    const medium = new ChunkFile(path, cipher, new Reader(path, cipher), found.size + logBytes);
     // The log may hold deleted chunks, so it must be emptied even if nothing is written.
     if (logBytes > 0) medium.startWriter();
     return new WriteBehindStore(medium);
@@ -40,10 +42,10 @@ export async function openChunkFile(file: string): Promise<ChunkStore> {
  * Opens what has been written to the file so far, in any process. A missing file is an empty store.
  * Close the view soon: while it is open, everything that the owner writes adds to the file's log.
  */
-export async function viewChunkFile(file: string): Promise<ChunkView> {
+export async function viewChunkFile(file: string, cipher?: Cipher): Promise<ChunkView> {
   const path = resolve(file);
   try {
-    return (await ifThere(stat(path))) === undefined ? nothing : new Reader(path, true);
+    return (await ifThere(stat(path))) === undefined ? nothing : new Reader(path, cipher, true);
   } catch (error) {
     throw explain(path, error);
   }
@@ -60,16 +62,24 @@ export async function removeChunkFile(file: string): Promise<void> {
   }
 }
 
+/** What a sealed record is bound to. A copy such as `values.db.rescued` has the places of `values.db`. */
+export const placeOf = (file: string, name: string): string => `${basename(file).split('.', 1)[0]}.db ${name}`;
+
+const sealAll = (file: string, changes: Changes, cipher: Cipher): Changes =>
+  new Map(changes.entries().map(([name, bytes]) => [name, bytes && cipher.seal(bytes, placeOf(file, name))]));
+
 const nothing: ChunkView = { get: () => undefined, has: () => false, names: () => [], close: async () => undefined };
 
 class ChunkFile implements ChunkMedium {
   bytes: number;
   readonly #path: string;
+  readonly #cipher: Cipher | undefined;
   #reader: ChunkView;
   #writer: ChunkWriter | undefined;
 
-  constructor(path: string, reader: Reader | undefined, bytes: number) {
+  constructor(path: string, cipher: Cipher | undefined, reader: Reader | undefined, bytes: number) {
     this.#path = path;
+    this.#cipher = cipher;
     this.#reader = reader ?? nothing;
     this.bytes = bytes;
   }
@@ -97,10 +107,10 @@ class ChunkFile implements ChunkMedium {
     try {
       if (this.#reader === nothing) {
         if (changes.values().every((bytes) => bytes === undefined)) return;
-        await create(this.#path);
-        this.#reader = new Reader(this.#path);
+        await createChunkFile(this.#path);
+        this.#reader = new Reader(this.#path, this.#cipher);
       }
-      await this.startWriter().write(changes);
+      await this.startWriter().write(this.#cipher === undefined ? changes : sealAll(this.#path, changes, this.#cipher));
     } catch (error) {
       throw explain(this.#path, error);
     }
@@ -114,7 +124,7 @@ class ChunkFile implements ChunkMedium {
 }
 
 /** Creates the file under another name, so that a file without its table is damaged, and never merely new. */
-async function create(path: string): Promise<void> {
+export async function createChunkFile(path: string): Promise<void> {
   const next = `${path}.next`;
   await makeDirectory(dirname(path));
   for (const file of [path, next]) await removeChunkFile(file);
@@ -147,15 +157,17 @@ async function sync(file: string): Promise<number> {
 
 class Reader implements ChunkView {
   readonly #path: string;
+  readonly #cipher: Cipher | undefined;
   readonly #database: DatabaseSync;
   readonly #get: StatementSync;
   readonly #has: StatementSync;
   readonly #names: StatementSync;
   #isOpen = true;
 
-  constructor(path: string, isSnapshot = false) {
+  constructor(path: string, cipher: Cipher | undefined, isSnapshot = false) {
     const database = new (sqlite().DatabaseSync)(path, { readOnly: true });
     this.#path = path;
+    this.#cipher = cipher;
     this.#database = database;
     try {
       // Only opening can meet a lock: that of another process which replays the log or closes the file just then.
@@ -176,7 +188,9 @@ class Reader implements ChunkView {
     if (row === undefined) return undefined;
     const bytes = row['bytes'] instanceof Uint8Array ? row['bytes'] : new Uint8Array();
     // SQLite does not notice changed bytes. What is named by its hash is checked by the user, who can replace it alone.
-    if (isHash(name) || crc32(bytes) === row['sum']) return bytes;
+    const opened = this.#cipher === undefined ? bytes : this.#cipher.open(bytes, placeOf(this.#path, name));
+    if (isHash(name)) return opened ?? bytes;
+    if (opened !== undefined && crc32(bytes) === row['sum']) return opened;
     throw damaged(this.#path, new Error(`the record ${name} has changed`));
   }
 

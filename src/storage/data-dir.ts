@@ -119,15 +119,17 @@ export async function lockDataDir(path: string): Promise<DataDirLock> {
 
 /** The version of the directory layout. Raise it when an older Quorate would misread the files of a newer one. */
 export const layout = 1;
-const layoutName = 'layout';
+/** The same files, encrypted. */
+export const encryptedLayout = 2;
+export const layoutName = 'layout';
 
 /** Throws `DATA_DIR_UNUSABLE` if a newer Quorate has written to the directory. The caller must hold the lock. */
-export async function checkLayout(path: string): Promise<void> {
+export async function checkLayout(path: string, expected: number = layout): Promise<void> {
   const file = join(path, layoutName);
   try {
     const found = await ifThere(readFile(file, 'latin1'));
-    if (found === undefined) await createWhole(file, `${layout}\n`);
-    else if (Number(found) !== layout) throw new Error(otherLayout(found.trim()));
+    if (found === undefined) await createWhole(file, `${expected}\n`);
+    else if (Number(found) !== expected) throw new Error(otherLayout(found.trim()));
   } catch (error) {
     throw unusable(path, error);
   }

@@ -11,11 +11,13 @@ import { join } from 'node:path';
 import { decodeText } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, realClock } from '../base/runtime/clock.ts';
 import { isOpenToOthers } from '../base/system.ts';
+import type { Cipher } from './encryption/cipher.ts';
 import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } from './whole-file.ts';
 
-const keyName = 'node.key';
+export const keyName = 'node.key';
 const epochName = 'node.epoch';
 /** A key file has about 120 bytes. */
 const maxKeyFileBytes = 4_096;
@@ -24,28 +26,51 @@ const pkcs8Header = Buffer.from('302e020100300506032b657004220420', 'hex');
 
 /**
  * Loads the identity in `<dataDir>/node.key`, or creates it if it is missing. The file is PKCS #8 in PEM, mode 0600.
+ * With a cipher it is the node's id and the sealed seed. A plain key that was put there is then encrypted.
  * Throws `KEY_INVALID` if the file is damaged or other users can access it, and `DATA_DIR_UNUSABLE` if the directory
  * cannot be used. Concurrent callers all get the first caller's key, so the directory need not be locked.
  */
-export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
+export async function loadOrCreateIdentity(dataDir: string, cipher?: Cipher): Promise<Identity> {
   const file = join(dataDir, keyName);
   try {
     const kept = await readKey(file);
-    if (kept !== undefined) return kept;
+    if (kept !== undefined) {
+      const identity = identityIn(kept, file, cipher);
+      if (cipher !== undefined && !sealedIdIn(kept.toString())) await replaceIdentity(dataDir, identity, cipher);
+      return identity;
+    }
     const fresh = createIdentity();
-    if (await createWhole(file, toPem(fresh.seed))) return fresh;
+    if (await createWhole(file, keyFileOf(fresh, cipher))) return fresh;
     // Another process created a key in the meantime. Use that one.
-    return (await readKey(file)) ?? fresh;
+    return (await readIdentity(dataDir, cipher)) ?? fresh;
   } catch (error) {
     throw unusable(dataDir, error);
   }
 }
 
 /** Gives the directory another identity. The caller must hold its lock. */
-export const replaceIdentity = (dataDir: string, { seed }: Identity): Promise<void> =>
-  replaceWhole(join(dataDir, keyName), toPem(seed));
+export const replaceIdentity = (dataDir: string, identity: Identity, cipher?: Cipher): Promise<void> =>
+  replaceWhole(join(dataDir, keyName), keyFileOf(identity, cipher));
 
-async function readKey(file: string): Promise<Identity | undefined> {
+export async function readIdentity(dataDir: string, cipher: Cipher | undefined): Promise<Identity | undefined> {
+  const file = join(dataDir, keyName);
+  const kept = await readKey(file);
+  return kept && identityIn(kept, file, cipher);
+}
+
+/** Needs no cipher. Returns undefined if the directory has no key. */
+export async function readNodeId(dataDir: string): Promise<NodeId | undefined> {
+  const file = join(dataDir, keyName);
+  const kept = await readKey(file).catch((error: unknown) => Promise.reject(unusable(dataDir, error)));
+  return kept && (sealedIdIn(kept.toString()) ?? identityIn(kept, file).id);
+}
+
+const sealedKey = /^encrypted key of node (\w+)\n(\S+)\n$/;
+
+/** Returns the id in the text of an encrypted key file. */
+export const sealedIdIn = (text = ''): NodeId | undefined => sealedKey.exec(text)?.[1] as NodeId | undefined;
+
+async function readKey(file: string): Promise<Buffer | undefined> {
   const handle = await ifThere(open(file, 'r'));
   if (handle === undefined) return undefined;
   try {
@@ -55,19 +80,28 @@ async function readKey(file: string): Promise<Identity | undefined> {
       throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
     }
     if (size > maxKeyFileBytes) throw damaged(file);
-    return identityIn(await handle.readFile(), file);
+    return await handle.readFile();
   } finally {
     await handle.close();
   }
 }
 
-function toPem(seed: Uint8Array): string {
+export function keyFileOf({ id, seed }: Identity, cipher: Cipher | undefined): string {
+  const sealed = cipher?.seal(seed, `${keyName} ${id}`);
+  if (sealed !== undefined) return `encrypted key of node ${id}\n${Buffer.from(sealed).toString('base64')}\n`;
   const body = Buffer.concat([pkcs8Header, seed]).toString('base64');
   return `-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`;
 }
 
 /** Parses a key file. Throws `KEY_INVALID`. */
-export function identityIn(content: Uint8Array, file: string): Identity {
+export function identityIn(content: Uint8Array, file: string, cipher?: Cipher): Identity {
+  const [, id, sealed] = sealedKey.exec(Buffer.from(content).toString()) ?? [];
+  if (sealed !== undefined) {
+    const seed = cipher?.open(Buffer.from(sealed, 'base64'), `${keyName} ${id}`);
+    if (seed !== undefined) return createIdentity(seed);
+    const text = `The encrypted key file ${file} is damaged, or belongs to the data.key of another directory. Restore a backup, or delete it to give the node a new key and id.`;
+    throw new QuorateError('KEY_INVALID', text, { file });
+  }
   let der: Buffer;
   try {
     der = createPrivateKey(decodeText(content, file)).export({ format: 'der', type: 'pkcs8' });

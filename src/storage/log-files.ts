@@ -3,6 +3,7 @@ import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrit
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
 import { ifThere, renameOver, syncDirectory } from './whole-file.ts';
 
@@ -19,6 +20,8 @@ export interface LogFile {
 
 /** The files of one directory. Changes to file names are durable only after `sync`. */
 export interface LogFiles {
+  /** Seals the records of these logs. Their frames stay plain, so torn writes look the same with it. */
+  readonly cipher?: Sealing | undefined;
   /** Returns the whole content, or undefined if the file does not exist. */
   read(name: string): Promise<Uint8Array | undefined>;
   /** Creates an empty file, replacing any file of that name. */
@@ -42,10 +45,11 @@ const openFd = promisify(fsOpen);
 const closeFd = promisify(fsClose);
 
 /** Opens a directory of log files, and creates it (0700) if it is missing. */
-export async function openLogFiles(directory: string): Promise<LogFiles> {
+export async function openLogFiles(directory: string, cipher?: Sealing): Promise<LogFiles> {
   const path = resolve(directory);
   await makeDirectory(path);
   return {
+    cipher,
     read: (name) => readWhole(join(path, name)),
     create: (name) => createFile(join(path, name)),
     rename: (from, to) => renameOver(join(path, from), join(path, to)),

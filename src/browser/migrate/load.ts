@@ -5,8 +5,6 @@ import { UpgradingMachine } from '../../migrate/machine.ts';
 import { loadMigrations } from '../../migrate/reducers.ts';
 import type { CoordinationMachine, RulesNotLoadedError } from '../../protocols/coordination/machine/machine.ts';
 
-export const migrateFiles = async (): Promise<void> => undefined;
-
 export async function loadMachine(
   parts: MachineParts,
   met: RulesNotLoadedError | undefined,

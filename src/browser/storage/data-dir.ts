@@ -6,7 +6,6 @@ import type { DataDirLock } from '../../storage/data-dir.ts';
 export const canLock = (): boolean => isSecureContext && 'locks' in navigator;
 
 export const prepareDataDir = async (): Promise<void> => undefined;
-export const checkLayout = async (): Promise<void> => undefined;
 
 /** Throws `DATA_DIR_LOCKED`, and `DATA_DIR_UNUSABLE` where pages cannot lock. */
 export async function lockDataDir(path: string): Promise<DataDirLock> {

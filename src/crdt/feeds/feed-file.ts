@@ -13,6 +13,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
+import type { Sealing } from '../../base/encoding/sealing.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import { AuthorKeys } from './author-keys.ts';
@@ -26,7 +27,11 @@ export const feedFileHead = Buffer.from('quorate feeds 1\n');
 const mark = Buffer.from('Qfe1');
 const recordHeadBytes = 12;
 
-export function feedRecord(envelope: Uint8Array): Uint8Array {
+/** An envelope names its own place in its feed, under a signature. */
+const place = 'feeds';
+
+export function feedRecord(plain: Uint8Array, cipher?: Sealing): Uint8Array {
+  const envelope = cipher?.seal(plain, place) ?? plain;
   const record = Buffer.allocUnsafe(recordHeadBytes + envelope.length);
   record.set(mark);
   record.writeUInt32LE(envelope.length, 4);
@@ -51,10 +56,26 @@ export interface FeedFile {
 }
 
 /** Parses the file. Never throws, whatever the bytes are, and keeps no view of them. */
-export function readFeedFile(content: Uint8Array, mesh: string): FeedFile {
-  const file = Buffer.from(content.buffer, content.byteOffset, content.length);
+export function readFeedFile(content: Uint8Array, mesh: string, cipher?: Sealing): FeedFile {
   const former = new FeedChains(mesh);
   let present = new FeedChains(mesh);
+  const damagedAt = readFeedRecords(content, cipher, (envelope) => {
+    if (envelope.length > 0) present.add(new Uint8Array(envelope));
+    else {
+      former.take(present);
+      present = new FeedChains(mesh);
+    }
+  });
+  return { feeds: [...former.feeds(), ...present.newest()], damagedAt };
+}
+
+/** Passes on each readable record, and returns the offset of the first damaged one. */
+export function readFeedRecords(
+  content: Uint8Array,
+  cipher: Sealing | undefined,
+  take: (envelope: Uint8Array) => void,
+): number | undefined {
+  const file = Buffer.from(content.buffer, content.byteOffset, content.length);
   const hasHead = file.subarray(0, feedFileHead.length).equals(feedFileHead);
   let damagedAt = hasHead ? undefined : 0;
   for (let at = hasHead ? feedFileHead.length : 0; at < file.length; ) {
@@ -66,14 +87,12 @@ export function readFeedFile(content: Uint8Array, mesh: string): FeedFile {
       at = next;
       continue;
     }
+    const plain = cipher ? cipher.open(envelope, place) : envelope;
+    if (plain) take(plain);
+    else damagedAt ??= at;
     at += recordHeadBytes + envelope.length;
-    if (envelope.length > 0) present.add(new Uint8Array(envelope));
-    else {
-      former.take(present);
-      present = new FeedChains(mesh);
-    }
   }
-  return { feeds: [...former.feeds(), ...present.newest()], damagedAt };
+  return damagedAt;
 }
 
 function recordAt(file: Buffer, at: number): Uint8Array | undefined {

@@ -3,6 +3,7 @@
  * A block is its length in four bytes, and a value under gzip, which has a checksum. Blocks are numbered. The first has
  * the small files, the last marks the end, and the others have records of stores.
  *
+ * Version 3 is encrypted. It begins with a block for its own data key, and each further one is sealed with its number.
  * Version 1 was that first value alone, without the line and the length.
  */
 import { type FileHandle, open } from 'node:fs/promises';
@@ -12,9 +13,14 @@ import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { layout, otherLayout } from '../../storage/data-dir.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { withChecksum, wrappedIn } from '../../storage/encryption/directory-key.ts';
+import { type EncryptionKeys, keyRefused } from '../../storage/encryption/keys.ts';
 import { isKept, isStore, keyName, matchesName, type NodeData, type NodeFiles, type RecordBatch } from './node-data.ts';
 
 const version = 2;
+const encryptedVersion = 3;
+const context = 'backup';
 const firstLine = /^quorate backup (\d{1,4})\n/;
 const lengthBytes = 4;
 
@@ -36,29 +42,35 @@ export const unrestorable = (file: string, why: string, cause?: unknown): Quorat
   new QuorateError('INVALID_ARGUMENT', `${file} cannot be restored: ${why}.`, { file }, { cause });
 
 /** Yields the content of a backup file, piece by piece. */
-export async function* encodeBackup({ files, batches }: NodeData): AsyncGenerator<Uint8Array> {
-  yield Buffer.from(`quorate backup ${version}\n`);
-  yield await encodeBlock({ quorate: 'backup', layout, files });
+export async function* encodeBackup({ files, batches }: NodeData, keys?: EncryptionKeys): AsyncGenerator<Uint8Array> {
+  const key = keys?.createDataKey(context);
+  yield Buffer.from(`quorate backup ${key === undefined ? version : encryptedVersion}\n`);
+  if (key !== undefined) yield withLength(Buffer.from(withChecksum(key.wrapped)));
+  yield await encodeBlock({ quorate: 'backup', layout, files }, 0, key?.cipher);
   let number = 1;
-  for await (const batch of batches) yield await encodeBlock({ number: number++, ...batch });
-  yield await encodeBlock({ number, end: true });
+  for await (const batch of batches) yield await encodeBlock({ number, ...batch }, number++, key?.cipher);
+  yield await encodeBlock({ number, end: true }, number, key?.cipher);
 }
 
-async function encodeBlock(value: unknown): Promise<Uint8Array> {
+async function encodeBlock(value: unknown, number: number, cipher: Cipher | undefined): Promise<Uint8Array> {
   // The fastest level, because the stores of a running node grow for as long as they are read.
   const packed = await promisify(gzip)(encodeValue(value), { level: 1, chunkSize: 1 << 18 });
+  return withLength(cipher?.seal(packed, `${context} ${number}`) ?? packed);
+}
+
+function withLength(packed: Uint8Array): Uint8Array {
   const length = Buffer.alloc(lengthBytes);
   length.writeUInt32BE(packed.length);
   return Buffer.concat([length, packed]);
 }
 
-/** Throws `INVALID_ARGUMENT`, and so do its batches when they come to damage. */
-export async function openBackup(file: string): Promise<NodeData> {
+/** Throws `INVALID_ARGUMENT`, and so do its batches when they come to damage. Throws `KEY_INVALID`. */
+export async function openBackup(file: string, keys?: EncryptionKeys): Promise<NodeData> {
   let handle: FileHandle | undefined;
   try {
     handle = await open(file, 'r');
     const reader = new BlockReader(file, handle);
-    return { ...(await reader.begin()), [Symbol.asyncDispose]: () => reader.close() };
+    return { ...(await reader.begin(keys)), [Symbol.asyncDispose]: () => reader.close() };
   } catch (error) {
     await handle?.close();
     throw error instanceof QuorateError ? error : unrestorable(file, messageOf(error), error);
@@ -69,6 +81,7 @@ export async function openBackup(file: string): Promise<NodeData> {
 class BlockReader {
   readonly #file: string;
   readonly #handle: FileHandle;
+  #cipher: Cipher | undefined;
   /** Read, but not yet taken. */
   #ahead: Buffer = Buffer.alloc(0);
 
@@ -81,7 +94,7 @@ class BlockReader {
     return this.#handle.close();
   }
 
-  async begin(): Promise<Pick<NodeData, 'files' | 'batches'>> {
+  async begin(keys: EncryptionKeys | undefined): Promise<Pick<NodeData, 'files' | 'batches'>> {
     await this.#fill(32);
     if (this.#ahead[0] === 0x1f && this.#ahead[1] === 0x8b) {
       await this.#fill(Infinity);
@@ -90,9 +103,16 @@ class BlockReader {
     const [line, found] = firstLine.exec(this.#ahead.toString('latin1', 0, 32)) ?? [];
     if (line === undefined) throw this.#wrong(notBackup);
     if (Number(found) < version) throw this.#wrong(damaged);
-    if (Number(found) > version) throw this.#wrong('a newer version of Quorate has written it. Use that version');
+    if (Number(found) > encryptedVersion)
+      throw this.#wrong('a newer version of Quorate has written it. Use that version');
     await this.#take(line.length);
-    return { files: this.#filesIn(await this.#block()), batches: this.#batches() };
+    if (Number(found) === encryptedVersion) {
+      const wrapped = wrappedIn((await this.#next()).toString('latin1'));
+      if (wrapped === undefined) throw this.#wrong(damaged);
+      this.#cipher = keys?.unwrap(wrapped, context)?.cipher;
+      if (this.#cipher === undefined) throw keyRefused(`The backup ${this.#file}`, keys);
+    }
+    return { files: this.#filesIn(await this.#block(0)), batches: this.#batches() };
   }
 
   #filesIn(head: unknown): NodeFiles {
@@ -104,7 +124,7 @@ class BlockReader {
 
   async *#batches(): AsyncGenerator<RecordBatch> {
     for (let number = 1; ; number++) {
-      const block = await this.#block();
+      const block = await this.#block(number);
       if (!v.is(blockSchema, block) || block.number !== number) throw this.#wrong(damaged);
       if ('end' in block) return;
       if (!block.records.every(matchesName)) throw this.#wrong(damaged);
@@ -112,8 +132,15 @@ class BlockReader {
     }
   }
 
-  async #block(): Promise<unknown> {
-    return this.#unpack(await this.#take((await this.#take(lengthBytes)).readUInt32BE()));
+  async #block(number: number): Promise<unknown> {
+    const stored = await this.#next();
+    const packed = this.#cipher === undefined ? stored : this.#cipher.open(stored, `${context} ${number}`);
+    if (packed === undefined) throw this.#wrong(damaged);
+    return this.#unpack(packed);
+  }
+
+  async #next(): Promise<Buffer> {
+    return this.#take((await this.#take(lengthBytes)).readUInt32BE());
   }
 
   async #unpack(packed: Uint8Array): Promise<unknown> {

@@ -17,9 +17,14 @@ import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { isDamage } from '../../storage/chunk-store.ts';
 import { lockDataDir, namesInDataDir } from '../../storage/data-dir.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { cipherOfDirectory, readDirectoryKey } from '../../storage/encryption/directory-key.ts';
+import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { identityIn } from '../../storage/key-file.ts';
 import { createWhole, ifThere, unusable, whyOfDisk } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
+import { openDataDir } from '../files/open-data-dir.ts';
+import { recode } from '../files/recode.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
@@ -27,7 +32,7 @@ import { groupInFiles, isKept, isOfValidator, keyName, type NodeData, type NodeF
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, logsIn } from './stored-rows.ts';
 
-export interface BackupOptions {
+export interface BackupOptions extends EncryptionOptions {
   /**
    * Lets the backup go on without the large values, saved states or documents that the node lacks or cannot read, and is told of
    * them. Default: the backup fails.
@@ -35,7 +40,7 @@ export interface BackupOptions {
   readonly onLoss?: (what: string) => void;
 }
 
-export interface RestoreOptions {
+export interface RestoreOptions extends EncryptionOptions {
   /**
    * Required if the node was a validator.
    * - `alone`: it was the only validator, and continues from the state in the backup.
@@ -52,23 +57,35 @@ export interface RestoredNode {
   readonly zone: string | undefined;
 }
 
-const restoreArguments = v.object({ validator: v.optional(oneOf('alone', 'new')) });
-const backupArguments = v.object({ onLoss: v.optional(v.function('must be a function')) });
+const restoreArguments = v.object({
+  validator: v.optional(oneOf('alone', 'new')),
+  encryptionKey: encryptionKeyArgument,
+});
+const backupArguments = v.object({
+  onLoss: v.optional(v.function('must be a function')),
+  encryptionKey: encryptionKeyArgument,
+});
 
 /**
  * Copies the node's data from `dataDir` into one new file (mode 0600), and checks it on the way. The node may be running.
- * The file contains the node's private key. Throws `DATA_DIR_UNUSABLE`, or `INVALID_ARGUMENT` if the file exists.
+ * The file contains the node's private key. With an encryption key, it is encrypted.
+ * Throws `KEY_INVALID`, `DATA_DIR_UNUSABLE`, or `INVALID_ARGUMENT` if the file exists.
  *
  * @example
  * await backupDataDir('./node-1', '/mnt/backup/node-1');
  */
 export async function backupDataDir(dataDir: string, file: string, options: BackupOptions = {}): Promise<void> {
   const { onLoss = refuseLoss } = checkCall('backupDataDir', backupArguments, options);
+  const keys = readEncryptionKeys(options.encryptionKey);
   const write = async (): Promise<boolean> => {
-    await using data = await openDirectory(dataDir, { purpose: 'backup', onLoss });
+    await using data = await openDirectory(dataDir, {
+      purpose: 'backup',
+      onLoss,
+      cipher: await cipherOfDirectory(dataDir, keys),
+    });
     // Before gigabytes are copied in vain.
     if ((await ifThere(stat(file))) !== undefined) return false;
-    return await createWhole(file, encodeBackup(data));
+    return await createWhole(file, encodeBackup(data, keys));
   };
   // A busy validator may have deleted a page before its snapshot was opened.
   const isNew = await write()
@@ -98,7 +115,7 @@ function notWritten(file: string, error: unknown): QuorateError {
 /**
  * Creates a data directory from a backup. Returns the id, mesh and zone of the restored node.
  * Throws `INVALID_ARGUMENT` if the file is not a backup or is damaged, or if `validator` is missing or does not match it.
- * Throws `DATA_DIR_LOCKED`, or `DATA_DIR_UNUSABLE`, for example if the directory already holds a node.
+ * Throws `KEY_INVALID`, `DATA_DIR_LOCKED`, or `DATA_DIR_UNUSABLE`, for example if the directory already holds a node.
  *
  * @example
  * await restoreDataDir('/mnt/backup/node-1', './node-1');
@@ -109,7 +126,8 @@ export async function restoreDataDir(
   options: RestoreOptions = {},
 ): Promise<RestoredNode> {
   const { validator } = checkCall('restoreDataDir', restoreArguments, options);
-  await using data = await openBackup(file);
+  const keys = readEncryptionKeys(options.encryptionKey);
+  await using data = await openBackup(file, keys);
   const { files } = data;
   const isValidator = Object.keys(files).some(isOfValidator);
   const alone = isValidator ? decidedAlone(files) : new Map<string, boolean>();
@@ -120,7 +138,9 @@ export async function restoreDataDir(
     if ((await namesInDataDir(dataDir)).some(isKept)) {
       throw new Error('a node has run there already. Choose a new directory');
     }
-    await restoreStores(file, data, dataDir, isNew);
+    await readDirectoryKey(dataDir, keys);
+    const cipher = keys && (await openDataDir(dataDir, keys));
+    await restoreStores(file, data, dataDir, isNew, cipher);
     // Write the key last, so that an interrupted restore leaves no usable node.
     const names = Object.keys(files).toSorted((a, b) => Number(a === keyName) - Number(b === keyName));
     for (const name of names) {
@@ -128,7 +148,7 @@ export async function restoreDataDir(
       if (isNew && (name === keyName || isOfValidator(name) || alone.get(name) === true)) continue;
       const path = join(dataDir, name);
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-      await createWhole(path, files[name] as Uint8Array);
+      await createWhole(path, recode(path, files[name] as Uint8Array, { to: cipher }));
     }
   } catch (error) {
     throw unusable(dataDir, error);
@@ -136,15 +156,21 @@ export async function restoreDataDir(
     await lock.release();
   }
   const [mesh, zone] = groupInFiles(files, memoryFile)?.name.split('/') ?? [];
-  return { id: await ensureNodeKey(dataDir), mesh, zone };
+  return { id: await ensureNodeKey(dataDir, options), mesh, zone };
 }
 
 /** Comes before all other files, so that a damaged backup leaves nothing behind. */
-async function restoreStores(file: string, data: NodeData, dataDir: string, isNew: boolean): Promise<void> {
+async function restoreStores(
+  file: string,
+  data: NodeData,
+  dataDir: string,
+  isNew: boolean,
+  cipher: Cipher | undefined,
+): Promise<void> {
   const logs = isNew ? [] : logsIn(data.files);
   const names = [...ownStores, ...logs.flatMap(({ rows, values }) => [rows, values])];
   await using stores = new NewStores();
-  await stores.fill(data, new Map(names.map((name) => [name, join(dataDir, name)])));
+  await stores.fill(data, new Map(names.map((name) => [name, join(dataDir, name)])), cipher);
   for (const { rows, root, isCurrent } of logs) {
     if (isCurrent || stores.get(rows).names('', 1).length > 0) await checkCopiedRows(stores.get(rows), root, file);
   }

@@ -1,6 +1,7 @@
 /** The stores that a restore or a recovery writes. Unless they are kept, they are removed again. */
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import type { ChunkStore } from '../../storage/chunk-store.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
 import type { NodeData } from './node-data.ts';
 
 const maxQueuedBytes = 4 << 20;
@@ -9,11 +10,11 @@ export class NewStores implements AsyncDisposable {
   readonly #stores = new Map<string, { readonly path: string; readonly store: ChunkStore }>();
 
   /** Copies each store that `paths` names to its path, and reads past the others. */
-  async fill({ batches }: NodeData, paths: ReadonlyMap<string, string>): Promise<void> {
+  async fill({ batches }: NodeData, paths: ReadonlyMap<string, string>, cipher?: Cipher): Promise<void> {
     for (const [name, path] of paths) {
       // An attempt that was killed may have left one.
       await removeChunkFile(path);
-      this.#stores.set(name, { path, store: await openChunkFile(path) });
+      this.#stores.set(name, { path, store: await openChunkFile(path, cipher) });
     }
     for await (const batch of batches) {
       const store = this.#stores.get(batch.store)?.store;

@@ -4,9 +4,10 @@ import { decodeDefinition, type GroupDefinition } from '../../protocols/coordina
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
 import { documentsName } from '../../storage/document-records.ts';
+import { keyName } from '../../storage/key-file.ts';
 import { memoryFile } from '../files/validator-files.ts';
 
-/** Files by their names in the data directory. */
+/** Files by their names in the data directory, as a plain directory has them. */
 export type NodeFiles = Readonly<Record<string, Uint8Array>>;
 
 export type StoredRecord = readonly [name: string, bytes: Uint8Array];
@@ -25,7 +26,7 @@ export interface NodeData extends AsyncDisposable {
   readonly batches: AsyncIterable<RecordBatch> | Iterable<RecordBatch>;
 }
 
-export const keyName = 'node.key';
+export { keyName };
 
 /** Reports whether a file is backed up. The epoch is not: a node that has lost it picks a higher one. */
 export const isKept = (name: string): boolean =>

@@ -13,8 +13,10 @@ import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { viewChunkFile } from '../../storage/chunk-file.ts';
 import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
+import { recode } from '../files/recode.ts';
 import {
   isKept,
   keyName,
@@ -28,6 +30,7 @@ import {
 import { countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
 
 export interface ReadOptions {
+  readonly cipher?: Cipher | undefined;
   /** For a recovery, the node is stopped, and only the stores of its present groups are read. */
   readonly purpose: 'backup' | 'recovery';
   /** Called for large values, saved states and documents that are left out. It may throw. Damaged rows always fail. */
@@ -72,7 +75,7 @@ class DirectoryReader {
     const all = await namesInDataDir(this.#dataDir);
     const names = all.filter(isKept);
     if (!names.includes(keyName)) throw new Error('no node has run there. Choose the directory of a node');
-    for (const name of names) if (!name.endsWith(logName)) this.files[name] = await readFile(this.#pathOf(name));
+    for (const name of names) if (!name.endsWith(logName)) this.#keep(name, await readFile(this.#pathOf(name)));
     if (this.#options.purpose === 'backup') for (const store of ownStores) await this.#viewUnlessDamaged(store);
     for (const name of names) if (name.endsWith(logName)) this.#logs.push(await this.#openLog(name, all));
   }
@@ -89,6 +92,10 @@ class DirectoryReader {
     for (const store of this.#views.keys()) await this.#closeView(store);
   }
 
+  #keep(name: string, content: Uint8Array): void {
+    this.files[name] = recode(this.#pathOf(name), content, { from: this.#options.cipher });
+  }
+
   #pathOf(name: string): string {
     return join(this.#dataDir, name);
   }
@@ -98,13 +105,13 @@ class DirectoryReader {
     const { rows, values } = storesOf(name);
     for (const waitMs of fetchWaitsMs) {
       const began = realClock.now();
-      const content = await readValidatorLog(path);
+      const content = await readValidatorLog(path, this.#options);
       const ofRows = await this.#view(rows);
       if (waitMs > 0) await wait(waitMs);
       const ofValues = await this.#viewUnlessDamaged(values);
       const isLate = realClock.now() - began > maxReadMs;
-      if (isLate && Buffer.compare(content, await readValidatorLog(path)) !== 0) continue;
-      this.files[name] = content;
+      if (isLate && Buffer.compare(content, await readValidatorLog(path, this.#options)) !== 0) continue;
+      this.#keep(name, content);
       const log = storedLog(this.files, name);
       const isBackup = this.#options.purpose === 'backup';
       // The stores of a group that the node has left may be gone.
@@ -122,7 +129,7 @@ class DirectoryReader {
 
   async #view(store: string): Promise<ChunkView> {
     await this.#closeView(store);
-    const view = await viewChunkFile(this.#pathOf(store));
+    const view = await viewChunkFile(this.#pathOf(store), this.#options.cipher);
     this.#views.set(store, view);
     return view;
   }
@@ -183,12 +190,12 @@ function* inBatches(store: string, all: Iterable<StoredRecord>): Generator<Recor
   if (records.length > 0) yield { store, records };
 }
 
-async function readValidatorLog(path: string): Promise<Uint8Array> {
+async function readValidatorLog(path: string, { cipher }: ReadOptions): Promise<Uint8Array> {
   for (let reads = 1; ; reads++) {
     const content = await readBackwards(path);
     const group = groupOfLog(content);
     // `readLog` modifies its input, so pass a copy.
-    const found = readLog(Uint8Array.from(content), group ?? new Uint8Array(0));
+    const found = readLog(Uint8Array.from(content), group ?? new Uint8Array(0), cipher);
     if (found.ok) return content;
     if (reads === maxReads) throw new Error(`${path} is damaged: at byte ${found.offset} ${found.why}`);
     await wait(readAgainMs);

@@ -17,8 +17,11 @@ import { restore } from '../../protocols/pbft/recovery.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { viewChunkFile } from '../../storage/chunk-file.ts';
 import { isDamage } from '../../storage/chunk-store.ts';
-import { checkLayout, lockName, namesInDataDir } from '../../storage/data-dir.ts';
-import { loadOrCreateIdentity, readEpoch } from '../../storage/key-file.ts';
+import { checkLayout, encryptedLayout, lockName, namesInDataDir } from '../../storage/data-dir.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { readDirectoryKey, staged } from '../../storage/encryption/directory-key.ts';
+import { type EncryptionOptions, readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { readEpoch, readIdentity } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
@@ -38,7 +41,8 @@ const lostVotes =
  * @example
  * const canStart = (await checkStoredFiles('./node-1')).every(({ level }) => level !== 'fail');
  */
-export async function checkStoredFiles(dataDir: string): Promise<Finding[]> {
+export async function checkStoredFiles(dataDir: string, options: EncryptionOptions = {}): Promise<Finding[]> {
+  let cipher: Cipher | undefined;
   const findings: Finding[] = [];
   const attempt = async <T>(path: string, read: () => Promise<T>): Promise<T | undefined> => {
     try {
@@ -51,17 +55,23 @@ export async function checkStoredFiles(dataDir: string): Promise<Finding[]> {
   const names = await attempt(dataDir, async () => {
     await access(dataDir, constants.R_OK | constants.W_OK | constants.X_OK);
     const found = await namesInDataDir(dataDir);
+    cipher = (await readDirectoryKey(dataDir, readEncryptionKeys(options.encryptionKey)))?.cipher;
     // The other files of a newer layout cannot be judged.
-    if (found.includes('layout')) await checkLayout(dataDir);
+    if (found.includes('layout')) await checkLayout(dataDir, cipher && encryptedLayout);
     return found;
   });
   if (names === undefined) return findings;
+  if (cipher !== undefined && names.some((name) => name.endsWith(staged))) {
+    return [
+      warn(check, `the encryption of ${dataDir} is not finished`, 'Start its node with the key, which finishes it.'),
+    ];
+  }
   const ifPresent = async <T>(name: string, read: (path: string) => Promise<T>): Promise<T | undefined> =>
     names.includes(name) ? attempt(join(dataDir, name), () => read(join(dataDir, name))) : undefined;
 
   // Opening this file would free the lock, if this process holds it.
   await ifPresent(lockName, (path) => access(path, constants.R_OK | constants.W_OK));
-  const identity = await ifPresent('node.key', () => loadOrCreateIdentity(dataDir));
+  const identity = await ifPresent('node.key', () => readIdentity(dataDir, cipher));
   await ifPresent('node.epoch', readEpoch);
   // A node starts with the readable part of a damaged file.
   await ifPresent(feedsName, () => readIn(dataDir, feedsName));
@@ -79,7 +89,7 @@ export async function checkStoredFiles(dataDir: string): Promise<Finding[]> {
     }
     const used = names.filter((name) => name.startsWith(`${prefix}validator`) && /\/(started|pbft\.log)$/.test(name));
     for (const folder of new Set(used.map((name) => join(dataDir, dirname(name))))) {
-      findings.push(...((await attempt(folder, () => checkValidator(folder, group, identity))) ?? []));
+      findings.push(...((await attempt(folder, () => checkValidator(folder, group, identity, cipher))) ?? []));
     }
   }
   return findings.length > 0 ? findings : [ok(check, `no file in ${dataDir} prevents a start`)];
@@ -90,7 +100,12 @@ const readIn = async (folder: string, name: string): Promise<Buffer | undefined>
   return content && Buffer.from(content.buffer, content.byteOffset, content.length);
 };
 
-async function checkValidator(folder: string, group?: GroupDefinition, identity?: Identity): Promise<Finding[]> {
+async function checkValidator(
+  folder: string,
+  group?: GroupDefinition,
+  identity?: Identity,
+  cipher?: Cipher,
+): Promise<Finding[]> {
   await access(folder, constants.W_OK);
   const file = join(folder, logName);
   const content = await readIn(folder, logName);
@@ -100,7 +115,7 @@ async function checkValidator(folder: string, group?: GroupDefinition, identity?
   if (group !== undefined && id.length === group.id.length && Buffer.compare(id, group.id) !== 0) return [];
   if (content === undefined) return [fail(check, `the log of the validator is gone: ${file}`, lostVotes)];
   // `readLog` modifies its input, so pass a copy.
-  const found = readLog(Uint8Array.from(content), id);
+  const found = readLog(Uint8Array.from(content), id, cipher);
   const unlessWritten = async (findings: Finding[]): Promise<Finding[]> =>
     (await readIn(folder, logName))?.equals(content) === false
       ? [ok(check, `${file} was not checked: a running validator writes it`)]
@@ -110,7 +125,7 @@ async function checkValidator(folder: string, group?: GroupDefinition, identity?
   }
   if (group === undefined || identity === undefined) return [];
   try {
-    return await checkState(file, found.records, group, identity);
+    return await checkState(file, found.records, group, identity, cipher);
   } catch (error) {
     if (!isDamage(error)) throw error;
     return unlessWritten([damagedState(folder, error, found.records, group)]);
@@ -123,12 +138,13 @@ async function checkState(
   records: readonly LogRecord[],
   group: GroupDefinition,
   identity: Identity,
+  cipher: Cipher | undefined,
 ): Promise<Finding[]> {
   const stores = storesOf(file);
-  const rows = await viewChunkFile(stores.rows);
+  const rows = await viewChunkFile(stores.rows, cipher);
   try {
     await checkRows(rows, rootIn(file, records));
-    const ofValues = await checkValues(stores.values, hasPeers(records, group));
+    const ofValues = await checkValues(stores.values, hasPeers(records, group), cipher);
     return [...(await replay(file, records, group, identity, new RowTree(new ScratchStore(rows)))), ...ofValues];
   } finally {
     await rows.close();
@@ -136,11 +152,11 @@ async function checkState(
 }
 
 /** Damage in a file that can be opened prevents no start. */
-async function checkValues(file: string, canCopy: boolean): Promise<Finding[]> {
+async function checkValues(file: string, canCopy: boolean, cipher: Cipher | undefined): Promise<Finding[]> {
   const advice = canCopy
     ? 'The validator copies what it lacks from the others. Check the disk.'
     : "There is no other validator to copy from, so some values may be unreadable. Put the file back, or use a backup: 'quorate recover'.";
-  const values = await viewChunkFile(file);
+  const values = await viewChunkFile(file, cipher);
   try {
     const count = await countDamagedChunks(values);
     return count === 0 ? [] : [warn(check, `${file} has damaged chunks of large values: ${count}`, advice)];

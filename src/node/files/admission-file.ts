@@ -3,20 +3,26 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { type AdmissionFile, recordSchema } from '../admission/record.ts';
 
-export async function openAdmissionFile(dataDir: string): Promise<AdmissionFile> {
-  const path = join(dataDir, 'admission.json');
+export const admissionName = 'admission.json';
+
+export async function openAdmissionFile(dataDir: string, cipher?: Cipher): Promise<AdmissionFile> {
+  const path = join(dataDir, admissionName);
   const explain = (error: unknown): never => {
     throw unusable(dataDir, error);
   };
-  const text = await ifThere(readFile(path, 'utf8')).catch(explain);
+  const stored = await ifThere(readFile(path)).catch(explain);
+  const text =
+    stored && Buffer.from(cipher === undefined ? stored : (cipher.open(stored, admissionName) ?? [])).toString();
   const parsed = v.safeParse(v.optional(v.pipe(v.string(), v.parseJson(), recordSchema)), text);
   if (!parsed.success) {
     // The parser's message would quote the keys.
-    const message = `${path} is damaged. Copy it from another node. Or delete it, and start with the current network key: the other validators then tell this node who is excluded.`;
+    const message = `${path} is damaged. ${cipher === undefined ? 'Copy it from another node. Or delete' : 'Delete'} it, and start with the current network key: the other validators then tell this node who is excluded.`;
     throw new QuorateError('DATA_DIR_UNUSABLE', message, { path });
   }
-  return { stored: parsed.output, save: (record) => replaceWhole(path, JSON.stringify(record)).catch(explain) };
+  const seal = (json: string): string | Uint8Array => cipher?.seal(Buffer.from(json), admissionName) ?? json;
+  return { stored: parsed.output, save: (record) => replaceWhole(path, seal(JSON.stringify(record))).catch(explain) };
 }

@@ -16,6 +16,7 @@ import {
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** The validator state that a node persists across restarts. */
@@ -27,17 +28,17 @@ export interface ValidatorFiles extends StoreFiles {
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
 }
 
-export const validatorFiles = (dataDir: string | undefined, durable: boolean): ValidatorFiles => ({
+export const validatorFiles = (dataDir: string | undefined, durable: boolean, cipher?: Cipher): ValidatorFiles => ({
   memory: groupMemory(dataDir),
-  openLog: (definition) => openValidatorLog({ dataDir, durable }, definition),
+  openLog: (definition) => openValidatorLog({ dataDir, durable }, definition, cipher),
   async openStore(definition, name) {
     if (!durable) return new MemoryChunkStore();
-    return openChunkFile(await storeFile(dataDir, definition, name));
+    return openChunkFile(await storeFile(dataDir, definition, name), cipher);
   },
   removeStore: async (definition, name) => removeChunkFile(await storeFile(dataDir, definition, name)),
   async salvageValues(definition, keepsDamaged) {
     const file = await storeFile(dataDir, definition, 'values');
-    await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined);
+    await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined, cipher);
   },
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
 });
@@ -96,13 +97,14 @@ async function headerOf(file: string): Promise<Uint8Array> {
 export async function openValidatorLog(
   { dataDir, durable }: { readonly dataDir: string | undefined; readonly durable: boolean },
   definition: GroupDefinition,
+  cipher?: Cipher,
 ): Promise<WriteAheadLog> {
   if (dataDir === undefined) {
     if (durable) throw noDirectory();
     return createMemoryLog();
   }
   const directory = await directoryFor(dataDir, definition);
-  if (durable) return openDurableLog(directory, definition);
+  if (durable) return openDurableLog(directory, definition, cipher);
   const mark = join(directory, volatileMark);
   let isFirst: boolean;
   try {
@@ -120,7 +122,11 @@ export async function openValidatorLog(
 }
 
 /** Opens the log on disk. A marker file distinguishes a lost log from a first start. */
-async function openDurableLog(directory: string, definition: GroupDefinition): Promise<WriteAheadLog> {
+async function openDurableLog(
+  directory: string,
+  definition: GroupDefinition,
+  cipher: Cipher | undefined,
+): Promise<WriteAheadLog> {
   const mark = join(directory, durableMark);
   const file = join(directory, logName);
   if ((await changedAt(mark)) !== undefined && (await changedAt(file)) === undefined) {
@@ -130,7 +136,7 @@ async function openDurableLog(directory: string, definition: GroupDefinition): P
       { reason: 'log-missing', file },
     );
   }
-  const log = await openFileLog(directory, definition.id);
+  const log = await openFileLog(directory, definition.id, { cipher });
   try {
     await createWhole(mark, hexOf(definition));
   } catch (error) {

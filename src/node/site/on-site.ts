@@ -1,5 +1,6 @@
 /** Builds a member that automatically finds the other nodes on this machine, and their validator. */
 
+import { dirname } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -9,20 +10,31 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/coordination/group/definition.ts';
 import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
+import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
+import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { siteIn, stateDirectory } from '../../storage/state-directory.ts';
 import { assemble } from '../assemble.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
+import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { groupMemory } from '../files/validator-files.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
 import { realHost } from './real-host.ts';
 import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
+import { shareKeysBeside } from './site-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
 
-const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
-  assemble(assembly, new ClusterPlatform(assembly, await realHost(assembly)));
+const assembleCluster = async <Custom>(
+  assembly: Assembly<Custom>,
+  keys: EncryptionKeys | undefined,
+): Promise<MeshParts<Custom>> =>
+  assemble(
+    assembly,
+    new ClusterPlatform(assembly, await realHost(assembly, (dataDir) => openDataDir(dataDir, keys, assembly.options))),
+  );
 
 /** Builds the member. `startNode` starts a second node in this process. */
 export async function assembleOnSite<Custom>(
@@ -30,6 +42,9 @@ export async function assembleOnSite<Custom>(
   startNode: (options: ResolvedOptions) => Promise<SecondNode>,
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
+  const keys = readEncryptionKeys(options.encryptionKey);
+  // A wrong key is refused before the site or a lock is written.
+  if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
   const state = stateDirectory(options.dataDir);
   // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;
@@ -41,31 +56,37 @@ export async function assembleOnSite<Custom>(
     ? zoneValidators !== undefined
     : validators !== undefined || group !== undefined || options.allow !== undefined;
   if (found === 'now' && (!hasSite || isHybrid || isTold)) throw cannotFound();
-  if (!hasSite) return assembleCluster(assembly);
+  if (!hasSite) return assembleCluster(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const isGuest = (await untilAborted(local, options.signal)).includes(false);
   const site = await openUsableSite(state, options, { isGuest, mayDecide: !isTold });
   // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
-  if (site === undefined) return assembleCluster(assembly);
+  if (site === undefined) return assembleCluster(assembly, keys);
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
+  if (options.dataDir === undefined) await shareKeysBeside(site.dataDir, keys, options);
+  // Founding needs the node's id, and its key must not reach the disk in the clear.
+  if (keys !== undefined) await loadOrCreateIdentity(site.dataDir, await openDataDir(site.dataDir, keys, options));
   const decides = !isTold && site.validatorDir === site.dataDir;
   if (decides) await site.declareMachines();
   const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(site, options, isGuest) };
-  const assembled = await assembleCluster<Custom>({
-    ...assembly,
-    onListening: (addresses) => site.listening(addresses),
-    neighbours: [...site.neighbours, ...site.beside],
-    isDataDirLocked: true,
-    stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(site.dataDir, options.mesh) : undefined,
-    mayDecide: decides,
-    founding,
-    options: {
-      ...options,
-      dataDir: site.dataDir,
-      ...(decides && !isHybrid ? deciding(options) : {}),
+  const assembled = await assembleCluster<Custom>(
+    {
+      ...assembly,
+      onListening: (addresses) => site.listening(addresses),
+      neighbours: [...site.neighbours, ...site.beside],
+      isDataDirLocked: true,
+      stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(site.dataDir, options.mesh, keys) : undefined,
+      mayDecide: decides,
+      founding,
+      options: {
+        ...options,
+        dataDir: site.dataDir,
+        ...(decides && !isHybrid ? deciding(options) : {}),
+      },
     },
-  });
+    keys,
+  );
   const parts = { ...assembled, discoverable: true };
   if (decides) {
     lifecycle.add('stepping down', async () => {
@@ -96,7 +117,9 @@ function standBy<Custom>(
     },
     start: async (signal) => {
       await site.declareMachines();
-      return startNode({ ...secondNodeOptions(options, validatorDir, parts), signal });
+      const isShared = options.dataDir === undefined && dirname(validatorDir) === dirname(site.dataDir);
+      const opening: Pick<Opening, 'isBorrowed'> = { isBorrowed: !isShared };
+      return startNode({ ...secondNodeOptions(options, validatorDir, parts), ...opening, signal });
     },
     site,
     onError,

@@ -3,14 +3,14 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type OpenStates, statesName } from '../../agents/states/own-store.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
-import { migrateFiles } from '../../migrate/load.ts';
 import { Libp2pNetwork } from '../../p2p/libp2p/network.ts';
 import type { Libp2pNetworkOptions } from '../../p2p/libp2p/network-options.ts';
 import type { Room } from '../../protocols/coordination/storage/quota-declaration.ts';
 import { FeedJournal, type FeedJournalParts } from '../../protocols/replication/feed-journal.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
-import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
+import { lockDataDir } from '../../storage/data-dir.ts';
 import { lookAtDisk } from '../../storage/disk-room.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
@@ -20,10 +20,13 @@ import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
 
-export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host> {
+/** Prepares the files of a locked directory, and returns their cipher. A page has nothing to prepare. */
+type Open = (dataDir: string) => Promise<Cipher | undefined>;
+
+export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open): Promise<Host> {
   const { options, version, telemetry, onError } = assembly;
   const { clock } = partOf(assembly, 'network');
-  const { identity, epoch } = await openIdentity(assembly);
+  const { identity, epoch, cipher } = await openIdentity(assembly, open);
   const network = new Libp2pNetwork({
     identity,
     meshName: options.mesh,
@@ -47,14 +50,14 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     identity,
     epoch,
     network,
-    files: validatorFiles(dataDir, coordination.durable),
-    admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir),
-    journal: await openJournal(assembly),
-    openStates: statesIn(assembly),
-    openDocuments: documentsIn(dataDir, options.logger),
+    files: validatorFiles(dataDir, coordination.durable, cipher),
+    admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir, cipher),
+    journal: await openJournal(assembly, cipher),
+    openStates: statesIn(assembly, cipher),
+    openDocuments: documentsIn(dataDir, options.logger, cipher),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
-    ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable) }),
+    ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable, cipher) }),
   };
 }
 
@@ -66,14 +69,20 @@ async function roomIn(directory: string | undefined): Promise<Room | undefined> 
   return { freeDiskBytes: freeBytes, memoryBytes: areChunksInMemory ? memoryBytes() : Number.POSITIVE_INFINITY };
 }
 
-async function openJournal<Custom>({ options, clock }: Assembly<Custom>): Promise<FeedJournal | undefined> {
+async function openJournal<Custom>(
+  { options, clock }: Assembly<Custom>,
+  cipher: Cipher | undefined,
+): Promise<FeedJournal | undefined> {
   const { dataDir: path, mesh, logger } = options;
   if (path === undefined) return undefined;
   const log: FeedJournalParts['log'] = (level, message, data) => logger[level](message, data);
-  return FeedJournal.open({ files: await openLogFiles(path), path, mesh, clock, log });
+  return FeedJournal.open({ files: await openLogFiles(path, cipher), path, mesh, clock, log });
 }
 
-function statesIn<Custom>({ options: { dataDir, logger } }: Assembly<Custom>): OpenStates | undefined {
+function statesIn<Custom>(
+  { options: { dataDir, logger } }: Assembly<Custom>,
+  cipher: Cipher | undefined,
+): OpenStates | undefined {
   if (dataDir === undefined) return undefined;
   const path = join(dataDir, statesName);
   return async (isDamaged) => {
@@ -82,14 +91,15 @@ function statesIn<Custom>({ options: { dataDir, logger } }: Assembly<Custom>): O
       logger.error(text, { path });
       await removeChunkFile(path);
     }
-    return openChunkFile(path);
+    return openChunkFile(path, cipher);
   };
 }
 
 /** Locks the data directory and loads the key and next epoch. Without a data directory, creates a new identity. */
 async function openIdentity<Custom>(
   assembly: Assembly<Custom>,
-): Promise<{ readonly identity: Identity; readonly epoch: number }> {
+  open: Open | undefined,
+): Promise<{ readonly identity: Identity; readonly epoch: number; readonly cipher?: Cipher | undefined }> {
   const { dataDir } = assembly.options;
   // A new identity may start with any epoch. The wall clock gives a readable one.
   if (dataDir === undefined) return { identity: createIdentity(), epoch: assembly.clock.wallNow() };
@@ -97,7 +107,6 @@ async function openIdentity<Custom>(
     const lock = await lockDataDir(dataDir);
     assembly.lifecycle.add('data directory', () => lock.release());
   }
-  await migrateFiles(dataDir, assembly.options.mesh);
-  await checkLayout(dataDir);
-  return { identity: await loadOrCreateIdentity(dataDir), epoch: await nextEpoch(dataDir) };
+  const cipher = await open?.(dataDir);
+  return { identity: await loadOrCreateIdentity(dataDir, cipher), epoch: await nextEpoch(dataDir), cipher };
 }

@@ -265,7 +265,7 @@ async function isLocked(path: string): Promise<boolean> {
   return (await hasOwner(path)) && !(await isFree(path));
 }
 
-async function takeIfFree(path: string): Promise<Taken | undefined> {
+export async function takeIfFree(path: string): Promise<Taken | undefined> {
   try {
     return await take(path);
   } catch (error) {

@@ -7,6 +7,8 @@ import { dirname, join } from 'node:path';
 import type { StoppedNode } from '../../agents/supervision/last-run.ts';
 import { readFeedFile } from '../../crdt/feeds/feed-file.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
+import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { ifThere, unusable } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { isFree } from './site.ts';
@@ -15,7 +17,11 @@ import { isFree } from './site.ts';
 const togetherMs = 60_000;
 
 /** Returns the nodes beside `dataDir` that stopped together with its node, or later. Throws `DATA_DIR_UNUSABLE`. */
-export async function stoppedBeside(dataDir: string, mesh: string): Promise<readonly StoppedNode[]> {
+export async function stoppedBeside(
+  dataDir: string,
+  mesh: string,
+  keys?: EncryptionKeys,
+): Promise<readonly StoppedNode[]> {
   const writtenAt = async (path: string): Promise<number | undefined> =>
     (await ifThere(stat(join(path, feedsName))))?.mtimeMs;
   const folder = dirname(dataDir);
@@ -27,7 +33,7 @@ export async function stoppedBeside(dataDir: string, mesh: string): Promise<read
       const path = join(folder, name);
       const at = /^node-\d+$/.test(name) && path !== dataDir ? await writtenAt(path) : undefined;
       if (at === undefined || at < ownAt - togetherMs || !(await isFree(path))) continue;
-      const { feeds } = readFeedFile(await readFile(join(path, feedsName)), mesh);
+      const { feeds } = readFeedFile(await readFile(join(path, feedsName)), mesh, await cipherOfDirectory(path, keys));
       stopped.push({ id: await ensureNodeKey(path), feeds, isLater: at > ownAt });
     }
   } catch (error) {

@@ -102,7 +102,7 @@ export class FeedJournal {
     try {
       const content = await files.read(feedsName);
       if (content === undefined) return new FeedJournal(parts, []);
-      const { feeds, damagedAt } = readFeedFile(content, mesh);
+      const { feeds, damagedAt } = readFeedFile(content, mesh, files.cipher);
       if (damagedAt !== undefined) {
         await files.rename(feedsName, damagedName);
         const text = `${feedsName} in ${path} is damaged at byte ${damagedAt}. It was renamed to ${damagedName}. This node continues with the ${feeds.length} feeds that can be read, and gets the rest from other nodes. Check the disk.`;
@@ -217,10 +217,10 @@ export class FeedJournal {
   }
 
   async #writeNow(): Promise<void> {
-    const { path, log } = this.#parts;
+    const { files, path, log } = this.#parts;
     try {
       if (this.#file === undefined || this.#mustRewrite || this.#end > this.#longest) await this.#rewrite();
-      else this.#end = await append(this.#file, this.#end, await this.#takeUnwritten());
+      else this.#end = await append(files, this.#file, this.#end, await this.#takeUnwritten());
     } catch (cause) {
       throw await this.#fail(cause);
     }
@@ -292,7 +292,7 @@ export class FeedJournal {
     const envelopes = [...former, new Uint8Array(0), ...(await this.#takeUnwritten())];
     const file = await files.create(nextName);
     try {
-      const end = await append(file, await write(file, 0, feedFileHead), envelopes);
+      const end = await append(files, file, await write(file, 0, feedFileHead), envelopes);
       // Windows replaces no file that is open.
       const old = this.#file;
       this.#file = undefined;
@@ -316,12 +316,17 @@ const logged = ignoring(QuorateError);
 const cleanUp = (step: Promise<unknown> | undefined): Promise<unknown> | undefined => step?.catch(() => undefined);
 
 /** Writes the records of these envelopes at `at`, in large chunks. Returns the offset after the last one. */
-async function append(file: LogFile, at: number, envelopes: readonly Uint8Array[]): Promise<number> {
+async function append(
+  { cipher }: LogFiles,
+  file: LogFile,
+  at: number,
+  envelopes: readonly Uint8Array[],
+): Promise<number> {
   let end = at;
   let records: Uint8Array[] = [];
   let length = 0;
   for (const [index, envelope] of envelopes.entries()) {
-    const record = feedRecord(envelope);
+    const record = feedRecord(envelope, cipher);
     records.push(record);
     length += record.length;
     if (length < chunkBytes && index < envelopes.length - 1) continue;

@@ -8,6 +8,7 @@
  */
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject, randomBytes } from 'node:crypto';
 import { attempt } from '../../base/catching.ts';
+import type { Sealing } from '../../base/encoding/sealing.ts';
 
 export const keyBytes = 32;
 const [saltBytes, nonceBytes, tagBytes] = [16, 12, 16];
@@ -20,7 +21,7 @@ const leastCost = 2 ** 12;
 const cachedSubkeys = 1_024;
 const noncesAtOnce = 256;
 
-export class Cipher {
+export class Cipher implements Sealing {
   readonly #key: KeyObject;
   readonly #subkeys = new Map<string, KeyObject>();
   #sealing: { readonly salt: Buffer; readonly key: KeyObject; left: number } | undefined;

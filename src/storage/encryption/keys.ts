@@ -4,12 +4,21 @@
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import * as v from 'valibot';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { Cipher, keyBytes } from './cipher.ts';
 
 /** A key, or the new key and then earlier ones. Each is 32 random bytes in base64 or hexadecimal. */
 export type EncryptionKey = string | readonly string[];
+
+export interface EncryptionOptions {
+  /** The key for encryption at rest, or `[new, ...old]`. Default: `QUORATE_ENCRYPTION_KEY` or `QUORATE_ENCRYPTION_KEY_FILE`. */
+  readonly encryptionKey?: string | readonly string[] | undefined;
+}
+
+/** Accepts anything, because a schema's message would quote the key. `readEncryptionKeys` checks it. */
+export const encryptionKeyArgument: v.OptionalSchema<v.AnySchema, undefined> = v.optional(v.any());
 
 const keyVariable = 'QUORATE_ENCRYPTION_KEY';
 const fileVariable = 'QUORATE_ENCRYPTION_KEY_FILE';
@@ -102,7 +111,7 @@ function keysIn(text: string, source: string): string[] {
   const wrong = keys.find((key) => !isKey(key));
   if (wrong === undefined) return keys;
   throw invalid(
-    `A key in ${source} is not valid: it must be 32 random bytes, as 44 characters of base64 or 64 hex digits, and has ${wrong.length} characters. Make one with 'openssl rand -base64 32'.`,
+    `A key in ${source} is not valid: it must be 32 random bytes, as 44 characters of base64 or 64 hex digits, and has ${wrong.length} characters. Make one with 'quorate keygen --encryption'.`,
   );
 }
 

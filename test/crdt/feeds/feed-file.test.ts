@@ -12,7 +12,7 @@ function envelopes(): Uint8Array[] {
   }).flat();
 }
 
-const records = envelopes().map(feedRecord);
+const records = envelopes().map((envelope) => feedRecord(envelope));
 const whole = Buffer.concat([feedFileHead, ...records]);
 const heads = ({ feeds }: FeedFile): number[] => feeds.map(({ envelopes }) => envelopes.length);
 

@@ -31,6 +31,7 @@
  * difference between a torn and a damaged log in Alagappan et al., "Protocol-Aware Recovery" (FAST '18).
  */
 import { crc32 } from 'node:zlib';
+import type { Sealing } from '../../../base/encoding/sealing.ts';
 import type { LogRecord } from '../effects.ts';
 
 export const headerBytes = 512;
@@ -39,6 +40,8 @@ export const granuleBytes = 64;
 export const maxRecordBytes = 1 << 30;
 
 const version = 2;
+/** The same frames, with sealed bodies. Checksums cover the sealed bytes, so the rules above need no key. */
+const encryptedVersion = 102;
 const magic = Buffer.from('quorate-pbft-wal');
 const headMagic = 0x314c4157;
 const maxGroupIdBytes = 64;
@@ -65,12 +68,13 @@ export interface Header {
   readonly carried: number;
   /** The file's size when it was renamed, including reserved zeros. A shorter file was truncated by something else. */
   readonly length: number;
+  readonly isEncrypted?: boolean;
 }
 
-export function encodeHeader({ groupId, pad, carried, length }: Header): Buffer {
+export function encodeHeader({ groupId, pad, carried, length, isEncrypted }: Header): Buffer {
   const header = Buffer.alloc(headerBytes);
   header.set(magic);
-  header.writeUInt32LE(version, 16);
+  header.writeUInt32LE(isEncrypted ? encryptedVersion : version, 16);
   header.writeUInt32LE(carried, 20);
   header.writeUInt32LE(groupId.length, 24);
   header.set(groupId.subarray(0, maxGroupIdBytes), 28);
@@ -80,7 +84,7 @@ export function encodeHeader({ groupId, pad, carried, length }: Header): Buffer 
   return header;
 }
 
-/** Returns the size of a whole frame in the file. */
+/** Returns the size of a whole frame in a plain file. */
 export function frameBytes(entry: Entry): number {
   return granuleBytes + roundUp(entry.kind === 'closed' ? 0 : entry.bytes.length);
 }
@@ -93,10 +97,22 @@ export interface FramePosition {
   readonly settled: number;
 }
 
+/** Binds a sealed body to its file, its position and its head. */
+const placeOf = ({ kind, epoch, seq, view }: Head | LogRecord, ordinal: number, pad: Uint8Array): string =>
+  `log ${pad.subarray(0, 12).join()} ${ordinal} ${kind} ${epoch} ${seq} ${view}`;
+
 /** Returns the parts of a frame in order, before `whiten`. */
-export function frameParts(entry: Entry, { ordinal, settled }: FramePosition, pad: Uint8Array): Uint8Array[] {
+export function frameParts(
+  entry: Entry,
+  { ordinal, settled }: FramePosition,
+  pad: Uint8Array,
+  cipher?: Sealing,
+): Uint8Array[] {
   const head = Buffer.alloc(granuleBytes);
-  const body = entry.kind === 'closed' ? new Uint8Array(0) : entry.bytes;
+  const body =
+    entry.kind === 'closed'
+      ? new Uint8Array(0)
+      : (cipher?.seal(entry.bytes, placeOf(entry, ordinal, pad)) ?? entry.bytes);
   const padding = new Uint8Array(roundUp(body.length) - body.length);
   head.writeUInt32LE(headMagic, 0);
   head.writeUInt32LE(body.length, 4);
@@ -137,11 +153,14 @@ export type LogContent =
  * Reads a file by the rules above. The records are views of `content`, which is changed in place. Never
  * throws, whatever the bytes are.
  */
-export function readLog(content: Uint8Array, groupId: Uint8Array): LogContent {
+export function readLog(content: Uint8Array, groupId: Uint8Array, cipher?: Sealing): LogContent {
   const aligned = content.byteOffset % 4 === 0 ? content : Uint8Array.from(content);
   const file = Buffer.from(aligned.buffer, aligned.byteOffset, aligned.length);
   const header = readHeader(file, groupId);
-  return 'why' in header ? damaged(0, header.why) : readFrames(file, header);
+  if ('why' in header) return damaged(0, header.why);
+  return !header.isEncrypted === !cipher
+    ? readFrames(file, header, cipher)
+    : damaged(0, `it is ${cipher ? 'not ' : ''}encrypted`);
 }
 
 const damaged = (offset: number, why: string): LogContent => ({ ok: false, offset, why });
@@ -167,7 +186,7 @@ function validHeader(file: Buffer): Header | { readonly why: string } {
   }
   const found = file.readUInt32LE(16);
   // Version 1 lacks only the length, which reads as 0.
-  if (found !== version && found !== 1)
+  if (found !== version && found !== 1 && found !== encryptedVersion)
     return { why: `it says format ${found}, and this program reads format ${version} only` };
   if (crc32(file.subarray(0, 508)) !== file.readUInt32LE(508)) return { why: 'the checksum of its header is wrong' };
   const length = file.readUInt32LE(24);
@@ -178,6 +197,7 @@ function validHeader(file: Buffer): Header | { readonly why: string } {
     pad: Uint8Array.from(file.subarray(92, 156)),
     carried: file.readUInt32LE(20),
     length: file.readUIntLE(156, 6),
+    isEncrypted: found === encryptedVersion,
   };
 }
 
@@ -210,7 +230,7 @@ function readHead(file: Buffer, at: number, pad: Buffer): Head | undefined {
   };
 }
 
-function readFrames(file: Buffer, header: Header): LogContent {
+function readFrames(file: Buffer, header: Header, cipher: Sealing | undefined): LogContent {
   const pad = Buffer.from(header.pad);
   const records: LogRecord[] = [];
   let at = headerBytes;
@@ -233,7 +253,10 @@ function readFrames(file: Buffer, header: Header): LogContent {
     }
     if (head.kind !== 'closed') {
       const { kind, epoch, seq, view } = head;
-      records.push({ kind, epoch, seq, view, bytes: file.subarray(start, start + head.length) });
+      const body = file.subarray(start, start + head.length);
+      const bytes = cipher ? cipher.open(body, placeOf(head, ordinal, pad)) : body;
+      if (!bytes) return damaged(at, `record ${ordinal} was changed after it was written`);
+      records.push({ kind, epoch, seq, view, bytes });
     }
     at = end;
     ordinal++;

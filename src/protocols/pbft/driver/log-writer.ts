@@ -1,13 +1,14 @@
 /** Writes one log file sequentially. Calls must not overlap. */
 import { randomBytes } from 'node:crypto';
 import type { LogFile, LogFiles } from '../../../storage/log-files.ts';
-import { type Entry, encodeHeader, frameBytes, frameParts, granuleBytes, headerBytes, whiten } from './log-frames.ts';
+import { type Entry, encodeHeader, frameParts, granuleBytes, headerBytes, whiten } from './log-frames.ts';
 
 /** The size of the write buffer; larger records are written in pieces. A multiple of the granule. */
 const chunkBytes = 1 << 20;
 
 export class LogWriter {
   readonly #file: LogFile;
+  readonly #cipher: LogFiles['cipher'];
   readonly #groupId: Uint8Array;
   readonly #pad: Uint8Array = randomBytes(granuleBytes);
   readonly #chunk: Uint8Array = Buffer.allocUnsafeSlow(chunkBytes);
@@ -17,14 +18,15 @@ export class LogWriter {
   #reservedEnd = 0;
   #closed: Promise<void> | undefined;
 
-  private constructor(file: LogFile, groupId: Uint8Array) {
+  private constructor(file: LogFile, groupId: Uint8Array, cipher: LogFiles['cipher']) {
+    this.#cipher = cipher;
     this.#file = file;
     this.#groupId = groupId;
   }
 
   /** Creates a file. It cannot be read as a log until `seal` is called. */
   static async create(files: LogFiles, name: string, groupId: Uint8Array): Promise<LogWriter> {
-    return new LogWriter(await files.create(name), groupId);
+    return new LogWriter(await files.create(name), groupId, files.cipher);
   }
 
   /** The size of the file on disk. */
@@ -47,7 +49,7 @@ export class LogWriter {
     let filled = 0;
     let offset = this.#end;
     for (const entry of entries) {
-      for (const part of frameParts(entry, { ordinal: this.#ordinal, settled }, this.#pad)) {
+      for (const part of frameParts(entry, { ordinal: this.#ordinal, settled }, this.#pad, this.#cipher)) {
         for (let at = 0; at < part.length; ) {
           const piece = part.subarray(at, at + chunkBytes - filled);
           this.#chunk.set(piece, filled);
@@ -60,7 +62,7 @@ export class LogWriter {
         }
       }
       this.#ordinal++;
-      this.#end += frameBytes(entry);
+      this.#end = offset + filled;
     }
     if (filled > 0) await this.#flush(filled, offset, blocks);
   }
@@ -94,7 +96,13 @@ export class LogWriter {
   /** Writes the header, which makes the file readable. Everything appended so far counts as acknowledged. */
   async seal(): Promise<void> {
     await this.#write(
-      encodeHeader({ groupId: this.#groupId, pad: this.#pad, carried: this.#ordinal, length: this.bytes }),
+      encodeHeader({
+        groupId: this.#groupId,
+        pad: this.#pad,
+        carried: this.#ordinal,
+        length: this.bytes,
+        isEncrypted: !!this.#cipher,
+      }),
       0,
     );
     this.#sealedAt = this.#end;

@@ -80,11 +80,11 @@ const quietShare = 1 / 16;
 export async function openFileLog(
   directory: string,
   groupId: Uint8Array,
-  options: FileLogOptions = {},
+  options: FileLogOptions & Pick<LogFiles, 'cipher'> = {},
 ): Promise<WriteAheadLog> {
   const file = join(directory, logName);
   try {
-    return await openLog(await openLogFiles(directory), file, groupId, options);
+    return await openLog(await openLogFiles(directory, options.cipher), file, groupId, options);
   } catch (error) {
     throw unwritableLog(file, error);
   }
@@ -98,7 +98,7 @@ export async function openLog(
   { reserveBytes = 4 << 20, maxQueuedBytes = maxRecordBytes }: FileLogOptions = {},
 ): Promise<WriteAheadLog> {
   const content = await files.read(logName);
-  const recovered = content === undefined ? [] : recordsOf(content, file, groupId);
+  const recovered = content === undefined ? [] : recordsOf(content, file, groupId, files);
   const kept = recordsToKeep(recovered);
   const begin = async (records: readonly LogRecord[], reserved: number): Promise<LogWriter> => {
     const writer = await LogWriter.create(files, nextLogName, groupId);
@@ -131,8 +131,8 @@ export async function openLog(
   return new FileLog({ writer, begin, discard, install, file, maxQueuedBytes, reserveBytes }, recovered, kept);
 }
 
-function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogRecord[] {
-  const found = readLog(content, groupId);
+function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array, { cipher }: LogFiles): LogRecord[] {
+  const found = readLog(content, groupId, cipher);
   // Copy the records. Some are needed indefinitely, and a view would keep the whole file in memory.
   if (found.ok) return found.records.map((record) => ({ ...record, bytes: new Uint8Array(record.bytes) }));
   throw damagedLog(file, found);
