@@ -59,7 +59,12 @@ export function archiveStoresOn(
 }
 
 async function storeAt(url: string): Promise<ObjectStore> {
-  // S3
+  const [, bucket, rest = ''] = /^s3:\/\/(\w[\w.-]*)(\/[^?#]*)?$/i.exec(url) ?? [];
+  const folders = rest.split('/').filter((name) => name !== '');
+  if (bucket !== undefined && !folders.some((name) => name === '.' || name === '..')) {
+    const { S3Store: Store } = await import('./s3-store.ts');
+    return new Store(bucket, folders.map((name) => `${name}/`).join(''));
+  }
   const path = /^file:|^[a-z][\w+.-]+:\//i.test(url) ? attempt(() => fileURLToPath(url), TypeError, URIError) : url;
   if (path) return new FolderStore(resolve(path));
   // The URL is not quoted, because it may hold a password.
