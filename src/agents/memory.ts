@@ -13,6 +13,8 @@ import { isPlainObject } from '../crdt/registry/record.ts';
 import { decodeStored } from '../protocols/coordination/client/answers.ts';
 import type { CommandClient, Sent } from '../protocols/coordination/client/client.ts';
 import type { Answer } from '../protocols/coordination/machine/context.ts';
+import { currentCall } from '../protocols/messaging/current-call.ts';
+import { isBindingKey } from '../protocols/messaging/durable-calls.ts';
 import type { KindConfig } from './kind-options.ts';
 import { copyOfChanges, forgetStored, type ListChanges } from './lists/list-changes.ts';
 import { ListHandle, type ListParts } from './lists/list-handle.ts';
@@ -204,6 +206,8 @@ export class Memory {
       stored: new StoredLists(this.#client, this.record),
       changes: () => this.#draft?.lists ?? this.#changes,
       assertWritable: () => this.#assertWritable(),
+      // The failure of a call with a key is remembered.
+      mustWait: () => this.#draft !== undefined || isBindingKey(currentCall()?.idempotencyKey),
       during: (read) => {
         this.reads += 1;
         return read.finally(() => this.reads--);

@@ -182,14 +182,18 @@ export const isDeclined = (error: unknown): boolean => isRejected(innermost(erro
 const isRejected = (error: unknown, reason: string): boolean =>
   isQuorateError(error, 'REJECTED') && error.data['reason'] === reason;
 
+/** How long work that needs a cold value waits for the archive before it tries again, in milliseconds. */
+export const archiveWaitMs = 3_000;
+
 /**
- * Returns the milliseconds to wait if a rate limit or an open breaker held the work back, here or inside a called
- * agent, and otherwise undefined. Such work was not tried, so it does not count as an attempt. The stored failure of a
- * task or run is never limited: waiting does not change it.
+ * Returns the milliseconds to wait if a rate limit, an open breaker or the archive held the work back, here or inside a
+ * called agent, and otherwise undefined. Such work was not tried, so it does not count as an attempt. The stored failure
+ * of a task or run is never limited: waiting does not change it.
  */
 export function limitedForMs(error: unknown): number | undefined {
   const inner = innermost(error);
   if (!isQuorateError(inner)) return undefined;
+  if (inner.code === 'ARCHIVE_UNAVAILABLE') return archiveWaitMs;
   const ms = inner.data['retryAfterMs'];
   if (typeof ms !== 'number' || !(ms >= 0)) return undefined;
   if (isRejected(inner, 'circuit-open')) return Math.max(ms, leastBreakerWaitMs);

@@ -5,6 +5,7 @@ const passing: readonly unknown[] = [
   'NOT_DELIVERED',
   'UNKNOWN_OUTCOME',
   'NO_QUORUM',
+  'ARCHIVE_UNAVAILABLE',
   'TIMED_OUT',
   'RATE_LIMITED',
   'REJECTED',

@@ -15,6 +15,8 @@ export interface ListParts {
   /** Returns the changes that the calling code sees. */
   readonly changes: () => ListChanges;
   readonly assertWritable: () => void;
+  /** Returns true if the calling code would fail for good, so that a read must wait for the archive. */
+  readonly mustWait: () => boolean;
   readonly during: <T>(read: Promise<T>) => Promise<T>;
 }
 
@@ -54,13 +56,13 @@ export class ListHandle<T> implements AgentList<T> {
 
   async slice(start = 0, end = Number.POSITIVE_INFINITY): Promise<T[]> {
     checked(sliceArguments, { start, end });
-    const { stored, during } = this.#parts;
+    const { stored, during, mustWait } = this.#parts;
     for (;;) {
       const { from, items } = this.#changeOf(this.#name);
       const { length } = this;
       const [first, last] = [clamp(start, length), clamp(end, length)];
       const added = items.slice(Math.max(0, first - from), Math.max(0, last - from)).flat();
-      const kept = await during(stored.read(this.#name, first, Math.min(last, from)));
+      const kept = await during(stored.read(this.#name, first, Math.min(last, from), !mustWait()));
       if (kept !== undefined) return [...kept, ...added] as T[];
     }
   }

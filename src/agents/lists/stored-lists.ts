@@ -52,7 +52,7 @@ export class StoredLists {
   }
 
   /** Resolves with undefined if stored items were replaced meanwhile. */
-  async read(name: string, start: number, end: number): Promise<Value[] | undefined> {
+  async read(name: string, start: number, end: number, needsArchive = false): Promise<Value[] | undefined> {
     const { revision } = this;
     const found: Value[] = [];
     for (let at = start; at < end; at = start + found.length) {
@@ -61,7 +61,7 @@ export class StoredLists {
         found.push(cached.get(at));
         continue;
       }
-      const page = await this.#fetch(name, at, end).catch(ignoring(isReleased));
+      const page = await this.#fetch(name, at, end, needsArchive).catch(ignoring(isReleased));
       // The page may show a save whose answer is still on its way.
       await this.#store.saving;
       if (page === undefined || revision !== this.revision) return undefined;
@@ -74,18 +74,21 @@ export class StoredLists {
     return found;
   }
 
-  async #fetch(list: string, start: number, end: number) {
+  async #fetch(list: string, start: number, end: number, needsArchive: boolean) {
     const client = this.#client;
     const { id, token, signal } = this.#store;
-    return client.retry(async (within) => {
-      const answer = await client.query({ kind: 'states.items', id, token, list, start, end }, within);
-      if (!answer.ok && answer.code === 'STALE_TOKEN') throw this.#lost();
-      const loading = parseReply(segmentsSchema, unwrap(answer)).map(async ([first, count, stored]) => {
-        const items = await client.loadValue<Value[]>(stored, within);
-        return [first, freezeAll(items.slice(0, count)), valueBytes(stored)] as const;
-      });
-      return Promise.all(loading);
-    }, resentUntil(signal));
+    return client.retry(
+      async (within) => {
+        const answer = await client.query({ kind: 'states.items', id, token, list, start, end }, within);
+        if (!answer.ok && answer.code === 'STALE_TOKEN') throw this.#lost();
+        const loading = parseReply(segmentsSchema, unwrap(answer)).map(async ([first, count, stored]) => {
+          const items = await client.loadValue<Value[]>(stored, within);
+          return [first, freezeAll(items.slice(0, count)), valueBytes(stored)] as const;
+        });
+        return Promise.all(loading);
+      },
+      { ...resentUntil(signal), needsArchive },
+    );
   }
 
   #remember(name: string, start: number, items: readonly Value[], bytes: number): void {

@@ -167,7 +167,8 @@ export class Delivery {
         const last = String(error.data['node']);
         sending.reached = [...new Set([...former, isNodeId(last) ? last : node])];
       }
-      const isNotReached = isQuorateError(error, 'NOT_DELIVERED') || isHeldBack(error);
+      const isNotReached =
+        isQuorateError(error, 'NOT_DELIVERED') || isQuorateError(error, 'ARCHIVE_UNAVAILABLE') || isHeldBack(error);
       if (isUnknown || isNotReached || invitesRetry(error, false)) return false;
       throw error;
     }

@@ -244,7 +244,9 @@ export class Host {
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };
     } catch (error) {
       const mayPass = isExpected(error) || isQuorateError(error, 'TIMED_OUT') || isQuorateError(error, 'GRANT_LOST');
-      return mayPass ? refused(messageOf(error)) : this.#failed(id, error);
+      return mayPass && !isQuorateError(error, 'ARCHIVE_UNAVAILABLE')
+        ? refused(messageOf(error))
+        : this.#failed(id, error);
     }
   }
 
@@ -266,6 +268,7 @@ export class Host {
   }
 
   #failed(id: AgentId, thrown: unknown): WakeAnswer {
+    if (isQuorateError(thrown, 'ARCHIVE_UNAVAILABLE')) return { is: 'refused', why: thrown.message, isCold: true };
     const now = this.#parts.clock.now();
     if (isNewerState(thrown)) {
       const last: WakeAnswer = { is: 'refused', why: thrown.message, isTooOld: true };

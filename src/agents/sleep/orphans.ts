@@ -1,8 +1,8 @@
 /** Wakes the agents of a kind that were awake when their process was lost, so that they can go on with their work. */
 
-import { isQuorateError } from '../../base/errors.ts';
+import { archiveWaitMs, isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { type Clock, pause, type Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CommandClient, Following } from '../../protocols/coordination/client/client.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
@@ -83,8 +83,9 @@ export class Orphans {
       const isWanted = (): boolean => !this.#hasStopped && clock.now() < lastAt;
       await waker.find(id, { refused: undefined, why: undefined, isWanted }, { isOrphan: true });
     } catch (error) {
+      if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) await pause(clock, archiveWaitMs);
       // Its host has reported that.
-      if (!isQuorateError(error, 'AGENT_FAILED')) this.#report(error);
+      else if (!isQuorateError(error, 'AGENT_FAILED')) this.#report(error);
     } finally {
       this.#waking.delete(id);
     }

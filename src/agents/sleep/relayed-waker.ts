@@ -76,7 +76,8 @@ export class RelayedWaker implements Waker {
         }
       } catch (error) {
         if (isQuorateError(error, 'STOPPED') || !isOneOf(error, QuorateError, v.ValiError)) throw error;
-        if (isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause, 'AGENT_FAILED')) throw error.cause;
+        if (isQuorateError(error, 'HANDLER_FAILED') && isOneOf(error.cause, 'AGENT_FAILED', 'ARCHIVE_UNAVAILABLE'))
+          throw error.cause;
         search.why = 'no node that knows the whole mesh answers';
       }
       await pause(clock, againMs);

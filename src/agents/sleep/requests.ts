@@ -31,7 +31,13 @@ export const wakeAnswer = v.variant('is', [
   v.object({ is: v.literal('awake'), claim }),
   v.object({ is: v.literal('elsewhere'), node }),
   /** This host cannot wake it now. Another one may. With `isTooOld`, only one with newer code. */
-  v.object({ is: v.literal('refused'), why: v.string(), isTooOld: v.optional(v.boolean()) }),
+  v.object({
+    is: v.literal('refused'),
+    why: v.string(),
+    isTooOld: v.optional(v.boolean()),
+    /** What it needs is only in the archive, which is unavailable. */
+    isCold: v.optional(v.boolean()),
+  }),
   v.object({ is: v.literal('absent') }),
   v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),
 ]);

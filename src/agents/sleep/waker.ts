@@ -122,6 +122,11 @@ export class MeshWaker implements Waker {
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
       if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
+      if (answer.is === 'refused' && answer.isCold)
+        throw new QuorateError('ARCHIVE_UNAVAILABLE', `Agent '${id}' cannot wake. ${printable(answer.why)}`, {
+          id,
+          kind,
+        });
       // Early in a deploy, most hosts are.
       if (answer.is === 'refused' && answer.isTooOld) hops -= 1;
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;

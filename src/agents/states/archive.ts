@@ -156,7 +156,7 @@ export class Archive {
     }
   }
 
-  /** Returns a large state, or undefined if the validators do not have it or do not answer. */
+  /** Returns a large state, or undefined if the validators do not have it or do not answer. Throws `ARCHIVE_UNAVAILABLE`. */
   load(reference: ValueReference): Promise<Uint8Array | undefined> {
     return this.#ask((signal) =>
       this.#parts.client.load(encodeReference(reference), { signal }).catch((error: unknown) => {
@@ -189,6 +189,8 @@ export class Archive {
     try {
       return await ask(signal);
     } catch (error) {
+      // The validators do answer, so saves must go on.
+      if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) throw error;
       if (!isExpected(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
       // Without a filter, this node cannot go on without an answer.
       if (!signal.aborted && this.#hasRefreshed) this.#isStalled = true;

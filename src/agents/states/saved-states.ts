@@ -3,6 +3,7 @@
  * to a few peers while there is no quorum. Only then may a spec name it: a reference must not outlive the bytes.
  */
 
+import { ignoring } from '../../base/catching.ts';
 import { decodeLarge } from '../../base/encoding/codec.ts';
 import { referenceIn, type ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -107,9 +108,12 @@ export class SavedStates {
     if (own !== undefined) return own;
     // A short state is in its row.
     if (isShort(reference)) for (const save of (await archive.read(agent.id)) ?? []) this.#keepShort(save.state);
-    const archived = isShort(reference) ? undefined : await archive.load(reference);
+    const loading = isShort(reference) ? undefined : archive.load(reference);
+    const archived = await loading?.catch(ignoring('ARCHIVE_UNAVAILABLE'));
     const fetch = peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)]);
     const bytes = archived ?? (await store.read(reference, fetch));
+    // Rejects for a cold state that is out of reach, so that nobody gives it up.
+    if (bytes === undefined) await loading;
     if (bytes === undefined || !decodeLarge(bytes).ok) return undefined;
     // The agent can run without this copy.
     await store.put(bytes).catch((error: unknown) => onError(error, `keeping the state of agent ${agent.id}`));

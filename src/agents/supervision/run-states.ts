@@ -1,5 +1,6 @@
 /** Finds the state that a run starts from and gives it a store, and resolves conflicts with the saves of other runs. */
 
+import { isOneOf } from '../../base/catching.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
@@ -211,7 +212,8 @@ export class RunStates {
     const merging = Promise.resolve()
       .then(() => this.#mergeStored(agent, merge, other))
       .catch((error: unknown) => {
-        if (!isQuorateError(error, 'STOPPED')) this.#parts.onError(error, `merging the states of agent ${id}`);
+        if (!isOneOf(error, 'STOPPED', 'ARCHIVE_UNAVAILABLE'))
+          this.#parts.onError(error, `merging the states of agent ${id}`);
       })
       .finally(() => this.#merging.delete(id));
     this.#merging.set(id, merging);

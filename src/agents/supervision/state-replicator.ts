@@ -263,6 +263,7 @@ export class StateReplicator {
     let isDone = true;
     for (const spec of this.#unarchived(id)) {
       const isFiled = await this.#file(id, spec).catch((error: unknown) => {
+        if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) return false;
         if (!isQuorateError(error, 'LIMIT_EXCEEDED') && !isQuorateError(error, 'WRONG_VERSION')) throw error;
         this.#refused = { error, at: this.#parts.clock.now() };
         return false;

@@ -154,6 +154,7 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
   const found = await client.until({
     topic: runTopic(id),
     signal: firstOf(stopping, unwanted),
+    needsArchive: true,
     async read(within) {
       const { head, outcome } = await reader.find(id, { signal: within });
       if (head.endedAt !== undefined || head.state === 'stuck') {

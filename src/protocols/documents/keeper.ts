@@ -49,6 +49,8 @@ export class Keeper {
   hasRead = false;
   /** Why validators that answer do not have the copy. */
   problem: string | undefined;
+  /** Set while updates cannot be read because they are only in the archive. */
+  coldError: QuorateError | undefined;
   readonly #key: string;
   readonly #copy: DocumentCopy;
   readonly #parts: KeeperParts;
@@ -127,7 +129,9 @@ export class Keeper {
       try {
         await this.#exchange();
         this.problem = undefined;
+        this.coldError = undefined;
       } catch (error) {
+        this.coldError = isQuorateError(error, 'ARCHIVE_UNAVAILABLE') ? error : undefined;
         // Validators that cannot keep documents have none.
         this.hasRead ||= isQuorateError(error, 'WRONG_VERSION');
         if (!isOneOf(error, ...unavailable))

@@ -118,6 +118,7 @@ export class Room {
       const read = durable ? reading : within(this.#parts.clock, waitMs, reading);
       await Promise.all([untilAborted(read, signal), this.#catchUp(waitMs, signal)]);
       if (this.#hasEnded) throw stopped();
+      if (this.#keeper?.coldError !== undefined && this.#isEmpty) throw this.#keeper.coldError;
       const handle = loaded.attach(this.#stamp);
       handle.setSynced(this.#showsSynced);
       return handle;
@@ -144,7 +145,7 @@ export class Room {
     if (this.#keeper !== undefined) await untilAborted(this.#keeper.sync(isRequired), over);
     const isConfirmed = this.#confirm();
     await this.#until(() => isConfirmed() && (this.#isSynced || !this.isOpen), over);
-    const refusal = handle.refusal ?? this.#peers.backoffs.error(nameIn(this.#key), nameOf);
+    const refusal = handle.refusal ?? this.#keeper?.coldError ?? this.#peers.backoffs.error(nameIn(this.#key), nameOf);
     if (refusal !== undefined) throw refusal;
   }
 

@@ -21,7 +21,13 @@ import { type Follow, type Following, type Wait, type Watch, Watcher } from './w
 
 export type { Following, RetryOptions, Sent };
 
-const retryable: ReadonlySet<string> = new Set(['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED']);
+const retryable: ReadonlySet<string> = new Set([
+  'NO_QUORUM',
+  'NO_VALIDATORS',
+  'UNKNOWN_OUTCOME',
+  'REJECTED',
+  'ARCHIVE_UNAVAILABLE',
+]);
 
 /** Returns true for an ordering error that a retry may overcome. */
 export const isRetryable = (error: unknown): boolean => error instanceof QuorateError && retryable.has(error.code);
@@ -145,7 +151,7 @@ export class CommandClient {
       try {
         return await attempt({ signal, timeoutMs: Math.min(timeoutMs, Math.max(1, leftMs)) });
       } catch (error) {
-        if (!isRetryable(error)) throw error;
+        if (!isRetryable(error) || (options.needsArchive && isQuorateError(error, 'ARCHIVE_UNAVAILABLE'))) throw error;
         signal?.throwIfAborted();
         if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
         backoff ??= new Backoff(rng, firstPauseMs, longestPauseMs);

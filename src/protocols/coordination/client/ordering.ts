@@ -28,6 +28,8 @@ export interface SubmitOptions extends OrderingOptions {
 }
 
 export interface RetryOptions extends SubmitOptions {
+  /** Rejects with `ARCHIVE_UNAVAILABLE`, instead of waiting for the archive. */
+  readonly needsArchive?: boolean | undefined;
   /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
   readonly withinMs?: number | undefined;
   /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */

@@ -49,7 +49,7 @@ export class ValueLoader {
   /** Returns a fetch that gets every chunk, or rejects. */
   #insisting(value: ValueReference, timeoutMs: number, { signal, onProgress }: Transfer): FetchChunks {
     const { ordering, clock, rng, query } = this.#parts;
-    const fetch = ordering.values.fetcher(signal);
+    const fetch = ordering.values.fetcher(signal, { value, onProgress });
     return async (hashes, onChunk) => {
       const left = new Set(hashes);
       const backoff = new Backoff(rng, 50, 1_000);

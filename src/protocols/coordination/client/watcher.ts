@@ -1,4 +1,4 @@
-import { stopped } from '../../../base/errors.ts';
+import { isQuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../base/runtime/closable.ts';
@@ -23,6 +23,8 @@ export interface Follow {
   /** Called when events may have been missed. Default: reads the state. */
   readonly onGap?: () => void;
   onError(error: unknown): void;
+  /** Makes `ARCHIVE_UNAVAILABLE` count as not retryable. */
+  readonly needsArchive?: boolean | undefined;
   /** The polling interval in milliseconds. Default 2,000. */
   readonly everyMs?: number;
 }
@@ -33,7 +35,7 @@ export interface Following {
   stop(): void;
 }
 
-export interface Wait<T> extends Pick<Follow, 'key'> {
+export interface Wait<T> extends Pick<Follow, 'key' | 'needsArchive'> {
   readonly topic: string;
   /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
   readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
@@ -76,7 +78,7 @@ export class Watcher {
     for (const onStop of [...this.#followers]) onStop();
   }
 
-  follow({ topics, key, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
+  follow({ topics, key, read, onEvent, onGap, onError, needsArchive, everyMs = rereadMs }: Follow): Following {
     const over = new AbortController();
     let isReading = false;
     let isDue = false;
@@ -94,7 +96,8 @@ export class Watcher {
         } catch (error) {
           if (over.signal.aborted) break;
           alarm.set(clock.now() + Math.min(everyMs, rereadMs));
-          if (!this.#parts.isExpected(error)) onError(error);
+          if (!this.#parts.isExpected(error) || (needsArchive && isQuorateError(error, 'ARCHIVE_UNAVAILABLE')))
+            onError(error);
         }
       }
       isReading = false;
@@ -122,7 +125,8 @@ export class Watcher {
     };
   }
 
-  async until<T>({ topic, key, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
+  async until<T>(wait: Wait<T>): Promise<T> {
+    const { topic, key, fromEvent, isReason, everyMs, read, signal, deadline, needsArchive } = wait;
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const found = (value: T | undefined): void => {
@@ -138,6 +142,7 @@ export class Watcher {
         else if (isReason?.(payload) ?? true) following?.read();
       },
       onError: reject,
+      needsArchive,
       ...(everyMs !== undefined && { everyMs }),
     });
     const timer = deadline && this.#parts.clock.after(deadline.afterMs, () => reject(deadline.error()));

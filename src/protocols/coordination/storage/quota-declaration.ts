@@ -5,13 +5,15 @@ import { pause } from '../../../base/runtime/clock.ts';
 import { parseReply, unwrap } from '../client/answers.ts';
 import type { OrderingOptions } from '../client/ordering.ts';
 import type { CoordinationTools } from '../client/tools.ts';
-import { leastQuotaBytes, mostQuotaBytes, reserveShare } from '../machine/quota.ts';
+import { leastQuotaBytes, mostQuotaBytes, reserveShare, spareShare } from '../machine/quota.ts';
 import { usageSchema } from '../machine/storage-reducer.ts';
 
 /** How many bytes of files or memory a counted byte may take: pages are half full at worst. */
 export const overhead = 2;
 /** How often a validator looks at its disk, in milliseconds. */
 const lookMs = 30_000;
+/** With cold values, the quota has to keep ahead of the writers. */
+const coldLookMs = 5_000;
 /** The least change of the quota that is worth a command. */
 const worthDeclaring = 0.05;
 /** A disk with less free space counts as full. */
@@ -30,7 +32,16 @@ export function quotaFor({ freeDiskBytes, memoryBytes }: Room, usedBytes = 0): n
   return Math.floor(Math.min(Math.max(bytes, leastQuotaBytes), mostQuotaBytes));
 }
 
+/**
+ * Returns what cold values add to the quota of the rest. Warnings and early forgetting begin at shares of the whole
+ * quota, so it is more than their size, until the rest has reached such a share by itself.
+ */
+const quotaOfCold = (coldBytes: number, warmBytes: number, warmQuota: number): number =>
+  Math.ceil(warmBytes < warmQuota * spareShare ? coldBytes / spareShare : coldBytes);
+
 export interface QuotaSource {
+  /** The size of the values that are only in the archive. */
+  readonly coldBytes?: () => number | undefined;
   /** The quota in the options. */
   readonly chosenBytes: number | undefined;
   /** Resolves with undefined while the room is unknown. */
@@ -54,10 +65,20 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
     usedBytes = parseReply(usageSchema, unwrap(answer)).bytes;
   };
+  const cold = (): number => (chosenBytes === undefined && source.coldBytes?.()) || 0;
+  let added = 0;
   const look = async (): Promise<void> => {
     const hasRunOut = source.hasRunOut();
     const room = hasRunOut ? noRoom : await source.room();
-    const quota = (): number | undefined => chosenBytes ?? (room && quotaFor(room, usedBytes));
+    // The free space no longer shows how much is stored.
+    if (cold() > 0) await readUsage();
+    const quota = (): number | undefined => {
+      if (chosenBytes !== undefined || room === undefined) return chosenBytes;
+      const warmBytes = Math.max(0, usedBytes - cold());
+      const bytes = quotaFor(room, warmBytes);
+      added = quotaOfCold(cold(), warmBytes, bytes);
+      return Math.min(bytes + added, mostQuotaBytes);
+    };
     const guess = quota();
     if (guess === undefined) return;
     const isFull = room !== undefined && room.freeDiskBytes < fullBytes;
@@ -67,14 +88,14 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     // Without `room` the smallest quota counts, also that of a validator which has stopped.
     if (hasRunOut && !knowsRoom) return;
     const isSame = isFull === last.isFull && knowsRoom === last.knowsRoom;
-    if (isSame && Math.abs(guess - last.bytes) < last.bytes * worthDeclaring) return;
+    if (isSame && Math.abs(guess - last.bytes) < (last.bytes - added) * worthDeclaring) return;
     if (chosenBytes === undefined && last.bytes > 0) await readUsage();
     last = { bytes: quota() ?? guess, isFull, knowsRoom };
     const more = knowsRoom && { room: { isMeasured: chosenBytes === undefined, isFull, f } };
     unwrap(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
   };
   try {
-    for (; ; await pause(clock, lookMs, signal)) await look();
+    for (; ; await pause(clock, cold() > 0 ? coldLookMs : lookMs, signal)) await look();
   } catch (error) {
     // These are expected: the mesh has stopped, or this node is no longer a validator.
     const isOver = signal.aborted || isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');

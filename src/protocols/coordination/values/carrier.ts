@@ -14,11 +14,17 @@ export interface UploadOptions {
   onUnknown(): void;
 }
 
+export interface Loading {
+  readonly value: ValueReference;
+  /** Called while a validator fetches the value from the archive. */
+  onProgress(): void;
+}
+
 export interface ValueCarrier {
   /** Resolves when a quorum has this reserved value on disk. It keeps trying until `signal` aborts. */
   upload(value: CutValue, options: UploadOptions): Promise<void>;
-  /** Returns a function that asks each validator once. */
-  fetcher(signal: AbortSignal): FetchChunks;
+  /** Returns a function that asks each validator once. It rejects with `ARCHIVE_UNAVAILABLE` for a cold value out of reach. */
+  fetcher(signal: AbortSignal, loading: Loading): FetchChunks;
   /** The epoch of the validators. */
   readonly epoch: number;
 }

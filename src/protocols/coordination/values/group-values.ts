@@ -15,12 +15,21 @@ import type { Group } from '../../pbft/group.ts';
 import { quorum } from '../../pbft/quorum.ts';
 import { maxAnswerBytes, maxQueryBytes } from '../machine/limits.ts';
 import { frameAs } from '../machine/shapes.ts';
-import { keyOf, maxUploads, type UploadOptions, type ValueCarrier } from './carrier.ts';
+import { keyOf, type Loading, maxUploads, type UploadOptions, type ValueCarrier } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
-import { decodeValueFrame, encodeValueFrame, type ValueFrame, valueFrameBytes, valuesProtocol } from './frames.ts';
+import {
+  decodeValueFrame,
+  encodeValueFrame,
+  type ValueFrame,
+  valueFrameBytes,
+  valuesProtocol,
+  wakesProtocol,
+} from './frames.ts';
+import { reading } from './reading.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
 import { Upload } from './upload.ts';
 import { type Supply, ValueReplicator, type ValueReplicatorParts } from './value-replicator.ts';
+import { Wakes } from './wakes.ts';
 
 /** A validator that has not confirmed is asked again this often, in milliseconds. */
 const askAgainMs = 500;
@@ -51,6 +60,7 @@ export class GroupValues implements ValueCarrier {
   readonly #pacer: Pacer;
   readonly #chunks: ChunkExchange;
   readonly #frames: PeerChannels;
+  readonly #wakes: Wakes;
   readonly #uploads = new Set<Upload>();
   /** The values that are being fetched from each uploader. */
   readonly #keeping = new Map<NodeId, Set<string>>();
@@ -64,17 +74,29 @@ export class GroupValues implements ValueCarrier {
     this.#chunks = new ChunkExchange({
       ...common,
       source: `values${protocolSuffix}`,
-      read: (hash, peer) => this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash),
+      read: (hash, peer) => {
+        const chunk = this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash);
+        if (chunk === undefined) this.#wakes.server.onMiss(peer, hash);
+        return chunk;
+      },
       onError,
     });
-    this.#frames = new PeerChannels({
+    const framing = {
       ...common,
-      protocol: valuesProtocol + protocolSuffix,
       maxFrameBytes: valueFrameBytes,
       maxQueuedBytes: 4 * maxKeepsPerPeer * valueFrameBytes,
       drops: 'oldest',
       pauses: true,
       shared: true,
+    } as const;
+    this.#wakes = new Wakes(
+      { ...framing, protocol: wakesProtocol + protocolSuffix },
+      () => parts.replicator()?.cold,
+      parts.onMalformed,
+    );
+    this.#frames = new PeerChannels({
+      ...framing,
+      protocol: valuesProtocol + protocolSuffix,
       onFrame: (from, bytes) => this.#onFrame(from, bytes),
     });
   }
@@ -100,10 +122,19 @@ export class GroupValues implements ValueCarrier {
     }
   }
 
-  fetcher(signal: AbortSignal): FetchChunks {
-    const remote: FetchChunks = (hashes, onChunk) =>
-      this.#chunks.fetch(hashes, { peers: this.#sources(), onChunk, signal });
-    return localFirst(this.#pacer, (hash) => this.#parts.replicator()?.chunk(hash), remote, signal);
+  fetcher(signal: AbortSignal, loading: Loading): FetchChunks {
+    const { clock, network, replicator } = this.#parts;
+    return reading({
+      clock,
+      own: replicator()?.cold === undefined ? [] : [network.self],
+      sources: () => this.#sources(),
+      from: (peers, onLacking) => {
+        const remote: FetchChunks = (hashes, onChunk) =>
+          this.#chunks.fetch(hashes, { peers, onChunk, onLacking, signal });
+        return localFirst(this.#pacer, (hash) => replicator()?.chunk(hash), remote, signal);
+      },
+      wake: (peer) => this.#wakes.ask(peer, loading, signal),
+    });
   }
 
   /** Returns the replicator for a validator of this node. */
@@ -125,6 +156,7 @@ export class GroupValues implements ValueCarrier {
   stop(): void {
     this.#chunks.stop();
     this.#frames.stop();
+    this.#wakes.stop();
   }
 
   async #known(values: readonly ValueReference[], signal: AbortSignal): Promise<boolean[] | undefined> {

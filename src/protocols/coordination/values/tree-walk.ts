@@ -16,6 +16,13 @@ export type FetchChunks = (
   onChunk: (hash: Hash, chunk: Uint8Array) => void,
 ) => Promise<unknown>;
 
+/** One attempt to get chunks from other nodes. */
+export interface Supply {
+  readonly fetch: FetchChunks;
+  /** Returns true if enough validators said that they lack a chunk, as opposed to not answering. */
+  isExhausted(): boolean;
+}
+
 /** `incomplete`: a chunk was not to be had. `malformed`: the reference names no value, and never will. */
 export type Flaw = 'incomplete' | 'malformed';
 

@@ -16,11 +16,13 @@ import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
 import { keyOf } from './carrier.ts';
+import { ColdMarks } from './cold-marks.ts';
+import { ColdValues } from './cold-values.ts';
 import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
-import { type FetchChunks, type Flaw, localFirst } from './tree-walk.ts';
+import { type Flaw, localFirst, type Supply } from './tree-walk.ts';
 import type { ValueArchive } from './value-archive.ts';
 import { type Round, scrubForEver } from './value-scrub.ts';
-import { ValueStore } from './value-store.ts';
+import { type Hold, ValueStore } from './value-store.ts';
 
 /** How long an upload waits for this replica to execute its reservation, in milliseconds. */
 const lagMs = 1_000;
@@ -32,12 +34,7 @@ const pageValues = 32;
 const firstRetryMs = 500;
 const lastRetryMs = 30_000;
 
-/** One attempt to get chunks from other nodes. */
-export interface Supply {
-  readonly fetch: FetchChunks;
-  /** Returns true if enough validators said that they lack a chunk, as opposed to not answering. */
-  isExhausted(): boolean;
-}
+export type { Supply };
 
 export interface ValueReplicatorParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | 'known'> {
   readonly store: ChunkStore;
@@ -54,10 +51,13 @@ export interface ValueReplicatorParts extends Pick<ReleasedParts, 'clock' | 'gra
 }
 
 export type Kept = 'whole' | 'unknown' | Flaw;
-/** `lost`: no validator has it, or it is no value. */
-type Fetched = 'done' | 'lost' | 'failed';
+/** `lost`: no validator has it, or it is no value. `unavailable`: only the archive may, and its store fails. */
+type Fetched = 'done' | 'lost' | 'unavailable' | 'failed';
 
 export class ValueReplicator {
+  /** Undefined without an archive. */
+  readonly cold: ColdValues | undefined;
+  readonly #marks: ColdMarks;
   readonly #parts: ValueReplicatorParts;
   readonly #store: ValueStore;
   readonly #released: ReleasedValues;
@@ -84,20 +84,31 @@ export class ValueReplicator {
   #waiting: (() => void)[] = [];
 
   constructor(parts: ValueReplicatorParts) {
-    const { clock, values } = parts;
+    const { clock, values, archive } = parts;
     const { signal } = this.#stopping;
     this.#parts = parts;
     this.#store = new ValueStore(parts.store, clock, () => {
       parts.onDamage();
       this.#sweepIn(firstRetryMs);
     });
-    this.#released = new ReleasedValues({ ...parts, store: this.#store, signal, onError: this.#fail });
+    this.#marks = new ColdMarks(parts.store);
+    const common = { ...parts, store: this.#store, marks: this.#marks, signal, onError: this.#fail };
+    this.#released = new ReleasedValues(common);
     this.#pacer = new Pacer(clock);
     this.#alarm = new Alarm(clock, () => this.#sweep().catch(this.#fail));
+    this.cold =
+      archive &&
+      new ColdValues({
+        ...common,
+        archive,
+        peers: () => parts.supply(undefined, signal),
+        fill: async (value, fetch) => (await this.#fill(value, { fetch })) === 'whole',
+        onChanged: () => this.#sweepIn(0),
+      });
     this.#unlisten = values.listen((change) => this.#onChange(change));
   }
 
-  /** The number of used values that this disk lacks, and of damaged chunks. An upload on its way does not count. */
+  /** The number of used values that this disk lacks, and of damaged chunks. Uploads and cold values do not count. */
   get missing(): number {
     return this.#missing + this.#store.damaged.size;
   }
@@ -109,13 +120,14 @@ export class ValueReplicator {
 
   /** The size of the used values that are only in the archive. */
   get coldBytes(): number {
-    return 0;
+    return (this.cold && this.#read(() => this.#marks.totals.bytes)) ?? 0;
   }
 
   /** Reads from this disk, and then from the other validators. It counts as no use, and wakes nothing cold. */
   source(signal: AbortSignal): Supply {
     const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
-    return { fetch: localFirst(this.#pacer, (hash) => this.chunk(hash), fetch, signal), isExhausted };
+    const own = (hash: Hash): Uint8Array | undefined => this.#read(() => this.#store.chunk(hash));
+    return { fetch: localFirst(this.#pacer, own, fetch, signal), isExhausted };
   }
 
   /** Call it at the start, and whenever the machine's state was replaced. */
@@ -138,11 +150,16 @@ export class ValueReplicator {
     return this.#store.check(() => wasSettled && this.#isSettled);
   }
 
-  /** Returns a chunk if it is here and sound. */
+  /** Returns a chunk if it is here and sound. Its value counts as used. */
   chunk(hash: Hash): Uint8Array | undefined {
+    this.cold?.onRead(hash);
+    return this.#read(() => this.#store.chunk(hash));
+  }
+
+  #read<T>(read: () => T): T | undefined {
     if (this.#stopping.signal.aborted) return undefined;
     try {
-      return this.#store.chunk(hash);
+      return read();
     } catch (error) {
       this.#fail(error);
       return undefined;
@@ -193,6 +210,7 @@ export class ValueReplicator {
     const key = keyOf(value);
     if (state === 'released') {
       this.#recent.delete(key);
+      this.cold?.onReleased(value);
       if (!this.#released.add(value)) this.#sweepIn(this.#parts.graceMs);
       else if (this.#missing > 0) this.#sweepIn(this.#retryMs);
       return;
@@ -218,13 +236,15 @@ export class ValueReplicator {
     return values.stateOf(value) !== undefined;
   }
 
-  async #fill(value: ValueReference, { fetch }: Supply): Promise<Kept> {
+  async #fill(value: ValueReference, { fetch }: Pick<Supply, 'fetch'>): Promise<Kept> {
     const { signal } = this.#stopping;
     signal.throwIfAborted();
     if (this.#parts.values.stateOf(value) === undefined) return 'unknown';
     this.#released.remove(value);
     this.#store.hold(value, holderOf(value));
+    using _ = this.cold?.filling(value);
     const outcome = await this.#store.fill(value, fetch, signal);
+    if (outcome === 'whole' && !signal.aborted) this.#marks.set(value, false);
     if (outcome !== 'malformed') return outcome;
     // Its lists might keep the chunks of other values, far beyond the size that the quota has counted.
     this.#store.release(value.hash, holderOf(value));
@@ -248,12 +268,20 @@ export class ValueReplicator {
     const { signal } = this.#stopping;
     await this.#uploads.get(keyOf(value));
     signal.throwIfAborted();
-    if (this.#has(value)) return 'done';
+    if (this.cold?.includes(value)) return 'done';
+    if (this.#has(value)) {
+      this.cold?.onFound(value);
+      return 'done';
+    }
     const supply = this.#parts.supply(undefined, signal);
     const outcome = await this.#fill(value, supply);
     signal.throwIfAborted();
     if (outcome === 'whole' || this.#parts.values.stateOf(value) !== 'used') return 'done';
-    return outcome === 'malformed' || supply.isExhausted() ? 'lost' : 'failed';
+    if (outcome === 'malformed') return 'lost';
+    const rescued = await this.cold?.rescue(value);
+    if (rescued === 'whole') return 'done';
+    if (!supply.isExhausted()) return 'failed';
+    return rescued === 'unavailable' ? rescued : 'lost';
   }
 
   #has(value: ValueReference): boolean {
@@ -271,19 +299,29 @@ export class ValueReplicator {
     const waiting = this.#waiting.splice(0);
     this.#isSweeping = true;
     this.#sweepAt = Number.POSITIVE_INFINITY;
+    await this.cold?.sort();
     const began = clock.now();
     await this.#store.collect(signal);
     await this.#pacer.run(this.#store.dropDamagedOrphans(), signal);
-    await this.#pacer.run(this.#findReleased(), signal);
+    await this.#pacer.run(
+      this.#findReleased<Hold>((last) => this.#store.held(last, pageValues)),
+      signal,
+    );
+    await this.#pacer.run(
+      this.#findReleased((last) => this.#marks.after(last, pageValues)),
+      signal,
+    );
     this.#missing = await this.#pacer.run(this.#countMissing(), signal);
     const costMs = clock.now() - began;
     const [repairs, asked] = [supply(undefined, signal), [...this.#store.damaged]];
     await this.#store.repair(repairs.fetch, signal);
+    await this.cold?.repair();
     const lostChunks = repairs.isExhausted() ? asked.filter((hash) => this.#store.damaged.has(hash)).length : 0;
-    const isFetched = this.#missing === 0 || (await this.#fetchMissing());
+    const { lost, failed } = this.#missing === 0 ? { lost: 0, failed: 0 } : await this.#fetchMissing();
+    const isFetched = failed === 0;
     signal.throwIfAborted();
     await store.flush();
-    this.#lost = lostChunks + (isFetched ? this.#missing : 0);
+    this.#lost = lostChunks + (isFetched ? lost : 0);
     this.#isSettled = isFetched && this.#parts.isStateWhole();
     if (isFetched && this.#store.damaged.size <= lostChunks) for (const resolve of waiting) resolve();
     else this.#waiting.push(...waiting);
@@ -294,9 +332,8 @@ export class ValueReplicator {
     this.#sweepIn(isDone ? Number.POSITIVE_INFINITY : Math.max(restMs, 10 * costMs));
   }
 
-  *#findReleased(): Sliced<void> {
-    let holds = this.#store.held(undefined, pageValues);
-    for (; holds.length > 0; holds = this.#store.held(holds.at(-1), pageValues)) {
+  *#findReleased<T extends ValueReference = ValueReference>(after: (last?: T) => T[]): Sliced<void> {
+    for (let holds = after(); holds.length > 0; holds = after(holds.at(-1))) {
       for (const hold of holds) {
         if (this.#parts.values.stateOf(hold) !== undefined || this.#released.add(hold)) continue;
         this.#sweepIn(this.#parts.graceMs);
@@ -311,13 +348,16 @@ export class ValueReplicator {
     for (const page of this.#lacking()) {
       missing += page.length;
       // A backup tells by the holds which values it lacks.
-      for (const value of page) this.#store.hold(value, holderOf(value));
+      for (const value of page) {
+        this.#store.hold(value, holderOf(value));
+        this.#marks.set(value, false);
+      }
       yield;
     }
     return missing;
   }
 
-  /** Yields the used values that are not whole here, a page of the machine's values at a time. */
+  /** Yields the used values that are neither whole here nor cold, a page of the machine's values at a time. */
   *#lacking(): Generator<ValueReference[], void> {
     const { values } = this.#parts;
     for (
@@ -325,12 +365,11 @@ export class ValueReplicator {
       page.length > 0;
       page = values.after(page.at(-1), pageValues)
     ) {
-      yield page.filter((value) => value.state === 'used' && !this.#has(value));
+      yield page.filter((value) => value.state === 'used' && !this.cold?.includes(value) && !this.#has(value));
     }
   }
 
-  /** Returns false if a value is still missing that a later attempt may get. */
-  async #fetchMissing(): Promise<boolean> {
+  async #fetchMissing(): Promise<Record<Fetched, number>> {
     const pages = this.#lacking();
     const found: ValueReference[] = [];
     function* next(): Sliced<ValueReference | undefined> {
@@ -343,7 +382,7 @@ export class ValueReplicator {
       return found.shift();
     }
     const take = (): Promise<ValueReference | undefined> => this.#pacer.run(next(), this.#stopping.signal);
-    const left = { done: 0, lost: 0, failed: 0 };
+    const left = { done: 0, lost: 0, unavailable: 0, failed: 0 };
     const work = async (): Promise<void> => {
       for (let value = await take(); value !== undefined; value = await take()) {
         const outcome = await this.#fetch(value);
@@ -352,7 +391,7 @@ export class ValueReplicator {
       }
     };
     await Promise.all(Array.from({ length: maxFetches }, work));
-    this.#missing = left.lost + left.failed;
-    return left.failed === 0;
+    this.#missing = left.lost + left.unavailable + left.failed;
+    return left;
   }
 }

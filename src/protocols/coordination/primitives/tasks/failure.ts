@@ -29,7 +29,7 @@ function isOfMesh({ code, data }: Thrown, isStopping: boolean): boolean {
   if (code === 'STOPPED') return isStopping;
   // A call to an agent can end so too, and the agent may be to blame.
   if (code === 'UNKNOWN_OUTCOME') return data?.['agent'] === undefined;
-  return code === 'NO_QUORUM' || code === 'NO_VALIDATORS';
+  return code === 'NO_QUORUM' || code === 'NO_VALIDATORS' || code === 'ARCHIVE_UNAVAILABLE';
 }
 
 /** Returns whether the error only says that the worker has lost the task with this token. */

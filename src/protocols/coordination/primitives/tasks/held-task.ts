@@ -158,7 +158,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
    */
   async prepare(signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
-    const retrying = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true };
+    const retrying = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true, needsArchive: true };
     try {
       if (this.#isolation === undefined || (await this.#isolation.begin(retrying.signal))) {
         const { input } = this.#record;

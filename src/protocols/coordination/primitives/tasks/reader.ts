@@ -42,6 +42,7 @@ export class TaskReader<Input, Result> {
       topic: changesOf(queue),
       key,
       everyMs: askAgainMs,
+      needsArchive: true,
       signal,
       deadline: afterMs === undefined ? undefined : { afterMs, error: late },
       read: (over) => this.#read(key, { signal: over }, (record) => this.#outcome(key, record, over)),

@@ -1,0 +1,5 @@
+/** A page has no archive, so none of its values is cold. */
+export class ColdMarks {
+  readonly set = (): void => undefined;
+  readonly after = (): never[] => [];
+}

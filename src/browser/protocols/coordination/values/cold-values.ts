@@ -1,0 +1,2 @@
+/** A page has no archive, so nothing makes one of these. */
+export class ColdValues {}

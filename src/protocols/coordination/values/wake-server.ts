@@ -1,0 +1,55 @@
+/** A validator's side of waking cold values. */
+import { keepNewest } from '../../../base/collections/newest.ts';
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import type { Hash } from '../../../storage/chunk-store.ts';
+import { keyOf } from './carrier.ts';
+import type { ColdValues } from './cold-values.ts';
+import { encodeWakeFrame, type WakeFrame } from './frames.ts';
+
+/** More than a client loads at once. */
+const maxPerPeer = 128;
+const maxPeers = 1_024;
+
+export class WakeServer {
+  readonly #channels: PeerChannels;
+  readonly #cold: () => ColdValues | undefined;
+  readonly #waking = new Map<NodeId, Set<string>>();
+  /** The latest cold values whose top list each peer has asked for in vain. */
+  readonly #missed = new Map<NodeId, Map<Hash, ValueReference>>();
+
+  constructor(channels: PeerChannels, cold: () => ColdValues | undefined) {
+    this.#channels = channels;
+    this.#cold = cold;
+  }
+
+  async onWake(peer: NodeId, value: ValueReference): Promise<void> {
+    const answer = (type: WakeFrame['type']): void => void this.#channels.send(peer, encodeWakeFrame({ type, value }));
+    const [cold, key] = [this.#cold(), keyOf(value)];
+    if (cold === undefined) return answer('unknown');
+    const waking = this.#waking.get(peer) ?? new Set();
+    if (waking.has(key) || waking.size >= maxPerPeer) return answer(cold.progressOf(value) ?? 'unavailable');
+    this.#waking.set(peer, waking.add(key));
+    answer(await cold.wake(value));
+    waking.delete(key);
+    if (waking.size === 0) this.#waking.delete(peer);
+  }
+
+  /** A peer without this protocol only keeps asking for the top list. Opening a channel shows whether this is one. */
+  onMiss(peer: NodeId, hash: Hash): void {
+    const value = this.#cold()?.withTop(hash);
+    if (value === undefined) return;
+    const missed = this.#missed.get(peer) ?? new Map();
+    keepNewest(missed, hash, value, maxPerPeer);
+    keepNewest(this.#missed, peer, missed, maxPeers);
+    this.#channels.open(peer);
+  }
+
+  /** `isRefused`: the peer is there, and takes no channel. */
+  onEnded(peer: NodeId, isRefused: boolean): void {
+    const missed = this.#missed.get(peer)?.values() ?? [];
+    this.#missed.delete(peer);
+    if (isRefused) for (const value of missed) void this.onWake(peer, value);
+  }
+}

@@ -1,0 +1,150 @@
+/** Everything that reads a large value meets a cold one while the store is down, and goes on when it is back. */
+import { expect, onTestFinished, test } from 'vitest';
+import { type AgentContext, durable, type Mesh } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing/simulated-mesh.ts';
+import { FakeArchive } from '../../protocols/coordination/values/fake-archive.ts';
+
+const text = 'cold '.repeat(10_000);
+const unavailable = { code: 'ARCHIVE_UNAVAILABLE' };
+
+async function start() {
+  const archive = new FakeArchive();
+  const errors: string[] = [];
+  const logger = { debug() {}, info() {}, warn() {}, error: (line: string) => void errors.push(line) };
+  const mesh = await simulateMesh({ nodes: [{ logger }, { logger }, { logger }], validators: 1 });
+  onTestFinished(async () => {
+    archive[Symbol.dispose]();
+    await mesh[Symbol.asyncDispose]();
+    expect(errors).toEqual([]);
+  });
+  /** Lets all values go cold, and takes the store down. */
+  const fail = async () => {
+    await mesh.advance(20_000);
+    archive.state = 'down';
+  };
+  /** Ends an outage that outlasts all timeouts, and for which `work` must have waited. */
+  const recover = async <T>(work: Promise<T>): Promise<T> => {
+    expect(await Promise.race([work, mesh.advance(100_000).then(() => 'waits')])).toBe('waits');
+    archive.state = 'up';
+    return work;
+  };
+  const [, a, b] = mesh.nodes;
+  return { mesh, a, b, fail, recover };
+}
+
+test('maps and streams', async () => {
+  const { a, b, fail, recover } = await start();
+  await a.coordination.map('m').set('k', text);
+  await a.streams.get('s').pipeFrom(ReadableStream.from([text]));
+  await fail();
+  await expect(b.coordination.map('m').get('k')).rejects.toMatchObject(unavailable);
+  await expect(Array.fromAsync(b.streams.get('s').read({ live: false }))).rejects.toMatchObject(unavailable);
+  expect(await recover(Array.fromAsync(b.streams.get('s').read()))).toMatchObject([{ value: text }]);
+  expect(await b.coordination.map('m').get('k')).toMatchObject({ value: text });
+});
+
+test('a task keeps its only attempt, and holds up no other', async () => {
+  const { a, fail, recover } = await start();
+  const tasks = a.coordination.tasks<string, string>('q');
+  await tasks.add({ key: 'large', input: text, attempts: 1 });
+  await fail();
+  await tasks.add({ key: 'small', input: 'x' });
+  const over = new AbortController();
+  const working = tasks.work(({ input }) => `${input}!`, { signal: over.signal });
+  expect(await tasks.result('small', { timeoutMs: 2_000 })).toBe('x!');
+  expect(await recover(tasks.result('large'))).toBe(`${text}!`);
+  await fail();
+  await expect(tasks.result('large')).rejects.toMatchObject(unavailable);
+  over.abort();
+  await working;
+});
+
+test('a workflow waits in its replay, and in a step without retries', async () => {
+  const { mesh, a, b, fail, recover } = await start();
+  const define = (node: Mesh) =>
+    node.workflows.define('w', async (flow, isReplayed: boolean) => {
+      const first = await flow.step('make', () => (isReplayed ? text : ''));
+      await flow.event('go');
+      return first || flow.step('read', async () => (await node.coordination.map<string>('m').get('k'))?.value);
+    });
+  await a.coordination.map('m').set('k', text);
+  const workflow = define(a);
+  const runs = [await workflow.start(true), await workflow.start(false)].map(({ id }) => b.workflows.get(id));
+  await fail();
+  define(await mesh.restart(a));
+  for (const run of runs) await run.signal('go');
+  const results = runs.map((run) => run.result());
+  await recover(Promise.race(results));
+  expect(await Promise.all(results)).toEqual([text, text]);
+  await fail();
+  await expect(runs[0]?.result()).rejects.toMatchObject(unavailable);
+});
+
+test.each(['state', 'list'])('a sleeping agent with a cold %s, and its durable call', async (where) => {
+  const { a, fail, recover } = await start();
+  const kind = a.agents.define(
+    'user',
+    ({ state, lists }) => {
+      const read = async () => state.text + (await lists.get<string>('l').slice()).join('');
+      return {
+        read,
+        write: durable(async () => {
+          if (where === 'state') state.text = text;
+          else lists.get('l').push(text);
+        }),
+        later: durable(async (flow) => {
+          await flow.event('go');
+          return (await read()).length;
+        }),
+      };
+    },
+    { idleMs: 1_000, initialState: { text: '' } },
+  );
+  const ada = kind.get('ada');
+  await ada.write();
+  const run = await ada.later.start(undefined);
+  await fail();
+  await expect(ada.read()).rejects.toMatchObject(where === 'state' ? unavailable : { cause: unavailable });
+  await run.signal('go');
+  expect(await recover(run.result())).toBe(text.length);
+  expect(await ada.read()).toBe(text);
+});
+
+test('a supervised agent waits for its state', async () => {
+  const { mesh, a, b, fail, recover } = await start();
+  const found = Promise.withResolvers<unknown>();
+  const options = { consistency: 'strong' } as const;
+  a.agents.define(
+    'keeper',
+    ({ save }: AgentContext<string>) =>
+      () =>
+        save(text),
+    options,
+  );
+  await a.agents.start('keeper', { id: 'ada' });
+  await a.call('ada', null);
+  await fail();
+  b.agents.define(
+    'keeper',
+    ({ state }: AgentContext<string>) => {
+      found.resolve(state);
+      return () => null;
+    },
+    options,
+  );
+  mesh.crash(a);
+  expect(await recover(found.promise)).toBe(text);
+});
+
+test('a durable document does not open empty', async () => {
+  const { mesh, a, b, fail, recover } = await start();
+  const written = await a.documents.open('d', { durable: true });
+  written.getText('t').insert(0, text);
+  await written.close();
+  await a.stop();
+  await fail();
+  for (const durable of [true, false])
+    await expect(b.documents.open('d', { durable })).rejects.toMatchObject(unavailable);
+  await recover(mesh.advance(101_000));
+  expect(String((await b.documents.open('d')).getText('t'))).toBe(text);
+});
