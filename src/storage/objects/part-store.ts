@@ -80,9 +80,7 @@ export class PartStore implements ObjectStore {
 
   async #recent(signal: AbortSignal | undefined): Promise<KeyState | undefined> {
     signal?.throwIfAborted();
-    const state = await untilAborted(this.#key.recent(), signal);
-    this.#resume(state);
-    return state;
+    return untilAborted(this.#key.recent(), signal);
   }
 
   #seal(key: string, bytes: Uint8Array, { cipher }: KeyState): Uint8Array {
@@ -111,6 +109,7 @@ export class PartStore implements ObjectStore {
       const found = await untilAborted(!keys && this.#hasWritten ? this.#key.recent() : this.#key.read(), signal);
       const after = keys && (found ?? (await untilAborted(this.#create(keys), signal)));
       this.#hasWritten = true;
+      this.#resume(after);
       if (after === undefined || after.cipher === before?.cipher) return isWritten;
       const own = await this.#ifStill(key, stored, signal);
       if (own) await this.#store.replace(own, this.#seal(key, bytes, after), signal);
@@ -146,7 +145,6 @@ export class PartStore implements ObjectStore {
       await this.#key.update((state) => ({ ...state, plainAfter: '' }));
     const state = await this.#key.read();
     if (state === undefined) throw damaged(this, keyName, 'it is missing, and other objects are encrypted');
-    this.#resume(state);
     return state;
   }
 
@@ -158,8 +156,9 @@ export class PartStore implements ObjectStore {
     return undefined;
   }
 
+  /** Only writers convert. In the part of an ancestor, the times of objects must still show when its group ended. */
   #resume(state: KeyState | undefined): void {
-    if (state?.plainAfter === undefined || this.#isConverting || this.#settings.readOnly) return;
+    if (state?.plainAfter === undefined || this.#isConverting) return;
     this.#isConverting = true;
     void this.#convert()
       .catch(warnUnless(`Encrypting the archive ${this.location}`, () => this.#closed.signal.aborted))

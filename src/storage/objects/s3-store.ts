@@ -11,7 +11,7 @@ import {
   S3Client,
 } from '@aws-sdk/client-s3';
 import { ignoring, isOneOf } from '../../base/catching.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import { bounded } from './bounded.ts';
 import type { ObjectInfo, ObjectStore } from './object-store.ts';
 import { isConditionFalse, isMissing, isUnsupported, silent, statusOf, whyOf } from './s3-errors.ts';
@@ -37,6 +37,10 @@ export class S3Store implements ObjectStore {
 
   /** `prefix` ends with `/`, or is empty. A connection is given up when it has been silent for `silenceMs`. */
   constructor(bucket: string, prefix: string, silenceMs = 15_000) {
+    if (bucket.endsWith('--x-s3')) {
+      const message = `The archive cannot be in ${bucket}: a directory bucket lists objects in no order. Use a general purpose bucket.`;
+      throw new QuorateError('INVALID_ARGUMENT', message);
+    }
     this.location = `s3://${bucket}/${prefix}`.slice(0, -1);
     this.#bucket = bucket;
     this.#prefix = prefix;

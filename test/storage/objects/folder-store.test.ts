@@ -63,7 +63,7 @@ test('a path that is a file is not an empty store, and no key leads out of the f
   await expect(new FolderStore(join(path, 'store')).get('../file')).rejects.toThrow('a name may have only');
 });
 
-test.each(['', 's3://', 's3:/bucket', 's3://id:hidden@bucket/a', 's3://bucket/a/../b', 'gs://bucket'])(
+test.each(['', 's3://', 's3:/bucket', 's3://id:hidden@bucket/a', 's3://bucket/a/../b', 'gs://bucket', 's3://a--x-s3'])(
   'the URL "%s" is refused',
   async (url) => {
     const message = expect.not.stringContaining('hidden');

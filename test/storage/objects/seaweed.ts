@@ -81,10 +81,15 @@ async function start(): Promise<Seaweed> {
     client.destroy();
     kill();
     await closed;
+    // It has no option for the place of these sockets.
+    for (const [i, name] of names.entries())
+      await rm(`/tmp/seaweedfs-${name.split('.')[0]}-grpc-${ports[i]}.sock`, { force: true });
     await rm(directory, { recursive: true, force: true });
   };
   for (const end = performance.now() + startMs; ; await pause(100)) {
     try {
+      await writeOnce(client);
+      // Once it has a volume, the master holds writes back until it is 15 seconds old.
       await writeOnce(client);
       return { url: `s3://${bucket}`, bucket, endpoint, env: s3Env(endpoint), client, directory, stop };
     } catch (cause) {
