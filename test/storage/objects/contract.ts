@@ -6,7 +6,7 @@ import type { ObjectInfo, ObjectStore } from '../../../src/storage/objects/objec
 /** Returns an object that begins as those of the archive do. */
 export const plain = (text: string): Uint8Array => new TextEncoder().encode(`Q${text}`);
 
-export async function listed(store: ObjectStore, folder: string): Promise<ObjectInfo[]> {
+async function listed(store: ObjectStore, folder: string): Promise<ObjectInfo[]> {
   const objects: ObjectInfo[] = [];
   for await (const object of store.list(folder)) objects.push(object);
   return objects;
