@@ -15,6 +15,7 @@ import { loadMigrations } from '../migrate/reducers.ts';
 import type { AdmissionRecord } from '../node/admission/record.ts';
 import { assemble } from '../node/assemble.ts';
 import type { ValidatorFiles } from '../node/files/validator-files.ts';
+import type { Host } from '../node/host.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
 import type { ResolvedOptions } from '../node/options.ts';
@@ -90,10 +91,10 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
   return (await startSimulation(resolveSimulation(options))) as SimulatedMesh<MeshesOf<Nodes>>;
 }
 
-/** Starts a simulation whose options are already checked. */
-export async function startSimulation(options: ResolvedSimulation): Promise<SimulatedMesh> {
+/** Starts a simulation whose options are already checked. @internal */
+export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
   await Promise.all([loadCron(), loadProvider(), loadMigrations()]);
-  const simulation = new Simulation(options);
+  const simulation = new Simulation(options, extend);
   try {
     await simulation.start();
   } catch (error) {
@@ -102,6 +103,9 @@ export async function startSimulation(options: ResolvedSimulation): Promise<Simu
   }
   return simulation;
 }
+
+/** Gives each start of a node further parts, such as an archive. */
+type ExtendHost = (host: Host) => Partial<Host>;
 
 /** The state of one node across restarts. */
 interface PersistentNode {
@@ -129,10 +133,15 @@ class Simulation implements SimulatedMesh {
   readonly #verifier = new SignatureVerifier({ pool: false });
   /** The meshes of all incarnations. */
   readonly #meshes: Mesh[] = [];
+  readonly #extend: ExtendHost | undefined;
   readonly #time: Promise<void>;
   #isOver = false;
 
-  constructor({ nodes, seed, latency, zoneLatency = latency, loss, validators }: ResolvedSimulation) {
+  constructor(
+    { nodes, seed, latency, zoneLatency = latency, loss, validators }: ResolvedSimulation,
+    extend?: ExtendHost,
+  ) {
+    this.#extend = extend;
     const zones = new Map<NodeId, string>();
     this.#world = new SimulatedWorld({
       seed,
@@ -273,7 +282,7 @@ class Simulation implements SimulatedMesh {
       {
         clock: network.clock,
         rng: network.rng,
-        assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, host)),
+        assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) })),
       },
     );
     this.#meshes.push(mesh);

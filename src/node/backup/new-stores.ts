@@ -10,7 +10,11 @@ export class NewStores implements AsyncDisposable {
   readonly #stores = new Map<string, { readonly path: string; readonly store: ChunkStore }>();
 
   /** Copies each store that `paths` names to its path, and reads past the others. */
-  async fill({ batches }: NodeData, paths: ReadonlyMap<string, string>, cipher?: Cipher): Promise<void> {
+  async fill(
+    { batches }: Pick<NodeData, 'batches'>,
+    paths: ReadonlyMap<string, string>,
+    cipher?: Cipher,
+  ): Promise<void> {
     for (const [name, path] of paths) {
       // An attempt that was killed may have left one.
       await removeChunkFile(path);

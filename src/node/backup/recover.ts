@@ -18,6 +18,7 @@ import {
   idOf,
 } from '../../protocols/coordination/group/definition.ts';
 import { type Recovery, recoverGroup } from '../../protocols/coordination/group/recovery.ts';
+import type { Reducers } from '../../protocols/coordination/machine/machine.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
@@ -53,9 +54,14 @@ export interface RecoveredNode extends RestoredNode {
   readonly losses: readonly string[];
 }
 
+/** @internal */
+export const machinesArgument = v.optional(
+  v.array(v.any(), 'must be a list of state machines from defineStateMachine'),
+  [],
+);
 const recoverArguments = v.object({
   backup: v.optional(v.string('must be a path')),
-  machines: v.optional(v.array(v.any(), 'must be a list of state machines from defineStateMachine'), []),
+  machines: machinesArgument,
 });
 
 /** Agreed time may be ahead of a correct clock by seconds, but not by this many milliseconds. */
@@ -78,9 +84,7 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
   if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
   const lock = await lockDataDir(dataDir);
   try {
-    if (backedUp !== undefined && (await hasIdentity(dataDir))) {
-      throw new Error('a node has run there already. Move it away, or choose a new directory');
-    }
+    if (backedUp !== undefined) await requireNoNode(dataDir);
     await migrateFiles(dataDir);
     const losses: string[] = [];
     const onLoss = (what: string): void => void losses.push(what);
@@ -161,24 +165,42 @@ async function recoverFrom({ former, log }: FormerGroup, stores: NewStores, plan
   await checkCopiedRows(tree.store, log.root, plan.backup ?? plan.dataDir);
   const wallMs = realClock.wallNow();
   const { recovery, values } = await withMachineForLog(
-    () => createReducers(verifyWith(new SignatureVerifier()), machines.map(asStateMachine)),
+    reducersWith(machines),
     (machine) => ({
       recovery: recoverGroup({ former, records: log.records, machine, founder, wallMs }),
       values: machine.values,
     }),
     { tree },
-  ).catch((error: unknown) => {
-    throw error instanceof Error && isQuorateError(error.cause, 'STATE_MACHINE_MISSING') ? lacking(error.cause) : error;
-  });
+  ).catch(explainReplay);
   const missing = await countMissingValues(values, stores.get(log.values));
   if (missing > 0) onLoss(`${log.values} lacks ${missing} of the large values in use`);
+  return requireClock(recovery, wallMs);
+}
+
+/** @internal */
+export async function requireNoNode(dataDir: string): Promise<void> {
+  if (await hasIdentity(dataDir))
+    throw new Error('a node has run there already. Move it away, or choose a new directory');
+}
+
+/** @internal */
+export const reducersWith = (machines: readonly DefinedStateMachine[]) => (): Reducers =>
+  createReducers(verifyWith(new SignatureVerifier()), machines.map(asStateMachine));
+
+/** @internal */
+export function explainReplay(error: unknown): never {
+  throw error instanceof Error && isQuorateError(error.cause, 'STATE_MACHINE_MISSING') ? lacking(error.cause) : error;
+}
+
+/** @internal */
+export function requireClock(recovery: Recovery, wallMs: number): Recovery {
   if (recovery.time <= wallMs + maxAheadMs) return recovery;
   const message = `The clock of this machine is earlier than the agreed state, ${new Date(recovery.time).toISOString()}. Fencing tokens continue from the clock, so set it first.`;
   throw new QuorateError('INVALID_ARGUMENT', message, { time: recovery.time });
 }
 
-/** Writes the log of the new group, and then names that group. Without a recovery, keeps the group that was followed. */
-async function writeGroup(
+/** Writes the log of the new group, and then names that group. Without a recovery, keeps the group that was followed. @internal */
+export async function writeGroup(
   dataDir: string,
   folder: string,
   recovery: Recovery | undefined,

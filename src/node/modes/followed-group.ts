@@ -170,6 +170,8 @@ export class FollowedGroup<Custom> {
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
+    const archive = this.#ordering.validator?.archive;
+    if (archive !== undefined) await archive.flush();
     await this.#ordering.stop();
     this.#splitTimer?.cancel();
   }
@@ -210,6 +212,7 @@ export class FollowedGroup<Custom> {
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => files.openLog(definition),
       stores: files,
+      makeArchive: this.#host.makeArchive,
       memory: files.memory,
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,

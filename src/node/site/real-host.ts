@@ -1,4 +1,5 @@
 /** The real host of a member: its key and epoch in the data directory, the libp2p network, and its logs on disk. */
+
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type OpenStates, statesName } from '../../agents/states/own-store.ts';
@@ -16,6 +17,7 @@ import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
 import { openAdmissionFile } from '../files/admission-file.ts';
 import { documentsIn } from '../files/document-file.ts';
+import { openArchive } from '../files/open-archive.ts';
 import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
@@ -46,13 +48,17 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
   const isHybrid = options.mode === 'hybrid';
   const ofMesh = dataDir === undefined ? undefined : ofWholeMesh(dataDir);
   if (isHybrid && ofMesh !== undefined) await mkdir(ofMesh, { recursive: true, mode: 0o700 });
+  const journal = await openJournal(assembly, cipher);
+  const archive = await openArchive(options, journal);
+  if (archive !== undefined) assembly.lifecycle.add('archive', () => archive.close());
   return {
     identity,
     epoch,
     network,
     files: validatorFiles(dataDir, coordination.durable, cipher),
     admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir, cipher),
-    journal: await openJournal(assembly, cipher),
+    journal,
+    makeArchive: archive?.make,
     openStates: statesIn(assembly, cipher),
     openDocuments: documentsIn(dataDir, options.logger, cipher),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),

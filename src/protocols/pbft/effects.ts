@@ -17,7 +17,7 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Group } from './group.ts';
-import type { Digest, Message } from './messages.ts';
+import type { Batch, Digest, Message } from './messages.ts';
 import type { RequestResult } from './replicated.ts';
 import type { Accepted } from './validate.ts';
 
@@ -73,6 +73,7 @@ export type ReplicaEvent =
       readonly kind: 'executed';
       readonly seq: number;
       readonly digest: Digest;
+      readonly batch: Batch;
       readonly time: number;
       readonly results: readonly RequestResult[];
     }

@@ -116,7 +116,7 @@ function readOperation(r: Reader, limits: GroupParameters): Operation {
 }
 
 /** Decodes a batch and the signed part of each request, in order. */
-function decodeBatch(
+export function decodeBatch(
   bytes: Uint8Array,
   limits: GroupParameters,
 ): { readonly batch: Batch; readonly bodies: readonly Uint8Array[] } | undefined {

@@ -80,7 +80,7 @@ function run(turn: Turn, batch: Batch): void {
   state.progressAt = now.monotonicMs;
   if (batch.requests.length > 0) decayBackoff(turn);
   if (votes(state)) for (const { request, result } of results) reply(turn, request, result);
-  report(turn, { kind: 'executed', seq, digest: batch.digest, time: state.replicated.time, results });
+  report(turn, { kind: 'executed', seq, digest: batch.digest, batch, time: state.replicated.time, results });
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
 }
 

@@ -57,7 +57,20 @@ export interface Succession {
   isSuperseded(feed: Pick<FormerFeed, 'author' | 'entries'>): boolean;
 }
 
-export class FeedJournal {
+/** The feeds of `entries` that the file holds, for a copy elsewhere. */
+export interface JournalMirror {
+  /** Rises whenever the file is replaced. Only that drops feeds. */
+  readonly rewrites: number;
+  heads(): ReadonlyMap<NodeId, Position>;
+  envelopesAfter(author: NodeId, known: Position | undefined): readonly Uint8Array[];
+  /** Those from the previous run. */
+  formerEnvelopes(): readonly Uint8Array[];
+  watch(onHead: (author: NodeId, head: Position) => void): () => void;
+}
+
+export class FeedJournal implements JournalMirror {
+  rewrites = 0;
+  readonly #watchers = new Set<Parameters<JournalMirror['watch']>[0]>();
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;
   #flushNamed: (() => Promise<void>) | undefined;
@@ -124,8 +137,9 @@ export class FeedJournal {
     this.#flushNamed = flushNamed;
     this.#store = store;
     this.#unsubscribe = [
-      store.on('head', ({ author, store: name, epoch }) => {
+      store.on('head', ({ author, store: name, epoch, seq }) => {
         if (!keptStores.includes(name)) return;
+        if (name === 'entries') for (const onHead of this.#watchers) onHead(author, { epoch, seq });
         this.#unwritten.set(`${name}/${author}`, { author, store: name });
         if (this.#omitted.delete(author)) this.#unwritten.set(`entries/${author}`, { author, store: 'entries' });
         // A new epoch voids all earlier feeds of its author.
@@ -138,6 +152,7 @@ export class FeedJournal {
         else if (first !== undefined && erasedStores.includes(first.store)) this.eraseLater();
       }),
     ];
+    for (const onHead of this.#watchers) for (const [author, head] of this.heads()) onHead(author, head);
     this.#forgetting = clock.after(formerMs, () => {
       this.#former = [];
       this.#rewriteSoon();
@@ -151,6 +166,28 @@ export class FeedJournal {
    */
   synced(): Promise<void> {
     return this.#failure === undefined ? this.#write() : Promise.reject(this.#failure);
+  }
+
+  heads(): Map<NodeId, Position> {
+    const heads = new Map<NodeId, Position>();
+    for (const author of this.#store?.authors('entries') ?? []) {
+      const head = this.#store?.head(author, 'entries');
+      if (head !== undefined && !this.#omitted.has(author)) heads.set(author, head);
+    }
+    return heads;
+  }
+
+  envelopesAfter(author: NodeId, known: Position | undefined): Uint8Array[] {
+    return this.#store?.envelopesAfter(author, 'entries', known) ?? [];
+  }
+
+  formerEnvelopes(): Uint8Array[] {
+    return this.#former.flatMap(({ store, envelopes }) => (store === 'entries' ? envelopes : []));
+  }
+
+  watch(onHead: Parameters<JournalMirror['watch']>[0]): () => void {
+    this.#watchers.add(onHead);
+    return () => void this.#watchers.delete(onHead);
   }
 
   /** Plans a rewrite, because the file may hold something that is no longer needed. */
@@ -286,6 +323,7 @@ export class FeedJournal {
   async #rewrite(): Promise<void> {
     const { files } = this.#parts;
     const former = this.#selectFeeds().flatMap(({ envelopes }) => envelopes);
+    this.rewrites += 1;
     this.#mustRewrite = false;
     this.#erasing?.cancel();
     this.#erasing = undefined;

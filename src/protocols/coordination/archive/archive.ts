@@ -1,5 +1,13 @@
 /** What a node gives to the archive of its validator, and what it learns from it. */
+import type { Identity } from '../../../base/identity/identity.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { ObjectStore } from '../../../storage/objects/object-store.ts';
+import type { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
+import type { ReplicaEvent } from '../../pbft/effects.ts';
+import type { MachineValues } from '../machine/value-counts.ts';
+import type { ValueArchive } from '../values/value-archive.ts';
+import type { Supply } from '../values/value-replicator.ts';
 
 /** A bucket with a prefix, or a folder. */
 export interface ArchiveStores {
@@ -24,3 +32,45 @@ export interface ArchiveStatus {
   /** Why the last attempt to use the store failed, and the next step. Undefined while it works. */
   readonly failure: string | undefined;
 }
+
+/** A group whose state another one continues, from after this sequence. */
+export interface Ancestor {
+  readonly group: string;
+  readonly seq: number;
+}
+
+/** A validator, as its archive sees it. */
+export interface ArchiveSource {
+  readonly identity: Identity;
+  readonly clock: Clock;
+  /** Hexadecimal. */
+  readonly group: string;
+  readonly definition: Uint8Array;
+  /** Latest first. */
+  readonly ancestors: readonly Ancestor[];
+  readonly pages: ChunkStore;
+  readonly values: MachineValues;
+  /** Not before `start`. */
+  replica(): Pick<ReplicaDriver, 'state' | 'time'>;
+  /** The sequence of the command that is running. */
+  seq(): number;
+  /** Keeps the pages of the stable checkpoint with this root, until the next call. */
+  pin(root: Hash | undefined): void;
+  chunks(signal: AbortSignal): Supply;
+  /** Orders a command that does nothing. */
+  tick(): Promise<unknown>;
+  onError(error: unknown, where: string): void;
+}
+
+/** Make it before the replica replays its log. */
+export interface ValidatorArchive {
+  readonly values: ValueArchive;
+  start(): void;
+  onEvent(event: ReplicaEvent): void;
+  status(): ArchiveStatus;
+  /** Resolves when the archive has all changes so far, or the store fails, or after a few seconds. */
+  flush(): Promise<void>;
+  stop(): void;
+}
+
+export type MakeArchive = (source: ArchiveSource) => ValidatorArchive;

@@ -185,7 +185,7 @@ function requireSignatures(certificate: Certificate, group: Group): void {
   }
 }
 
-function isSigned({ signer, bytes, signature }: SignatureClaim): boolean {
+export function isSigned({ signer, bytes, signature }: SignatureClaim): boolean {
   const key = keyOf(signer);
   return key !== undefined && signature.length === 64 && verifySignature(null, bytes, key, signature);
 }

@@ -21,6 +21,8 @@ interface Shares {
 
 export class EventfulApplication implements Application {
   readonly machine: CoordinationMachine;
+  /** The sequence of the command that runs, or ran last. */
+  seq = 0;
   readonly #shares: Shares;
   readonly #self: NodeId;
   readonly #events = new Map<number, MachineEvent[]>();
@@ -35,6 +37,7 @@ export class EventfulApplication implements Application {
   }
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    this.seq = context.seq;
     const result = this.#shares.budget.measure(context.client, () => this.machine.apply(command, context));
     const events = this.machine.takeEvents();
     if (events.length > 0) {

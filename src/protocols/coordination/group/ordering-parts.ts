@@ -20,7 +20,7 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
-    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge'> {
+    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: Network;
   readonly protocolSuffix?: string;
   /** Omitted if this node takes no part in founding the group. */
@@ -57,7 +57,7 @@ export function groupTools(
     verifier.remember({ signer: identity.id, bytes, signature });
     return signature;
   };
-  return { ...own, identity, clock, verifier, nameOf, sign, wouldDiverge, onError };
+  return { ...own, identity, clock, verifier, nameOf, sign, wouldDiverge, onError, makeArchive: parts.makeArchive };
 }
 
 /** No file is opened before `logsClosed` has resolved. */

@@ -36,8 +36,15 @@ export interface Recovery {
 }
 
 /** Throws `DATA_DIR_UNUSABLE` for a record that cannot be read, and what the machine throws. */
-export function recoverGroup({ former, records, machine, founder, wallMs }: RecoveryParts): Recovery {
-  const { executed: seq, time } = replay(former, records, machine, founder);
+export function recoverGroup(parts: RecoveryParts): Recovery {
+  return continueGroup(parts, replay(parts.former, parts.records, parts.machine, parts.founder));
+}
+
+/** Like `recoverGroup`, for a machine that has executed the former group's batches up to `executed`. */
+export function continueGroup(
+  { former, machine, founder, wallMs }: Omit<RecoveryParts, 'records'>,
+  { executed: seq, time }: Pick<Replicated, 'executed' | 'time'>,
+): Recovery {
   machine.skipTo(Math.floor(Math.max(wallMs, time)) * tokensPerMs);
   const recovers = [{ group: idOf(former), seq }, ...former.recovers];
   // Keep the first group of all: options may name it.

@@ -14,6 +14,7 @@ import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import type { Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
+import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import type { GroupValues } from '../values/group-values.ts';
 import { decodeGroupFrame, encodeGroupFrame, type GroupFrame, groupProtocol, maxGroupFrameBytes } from './frames.ts';
@@ -66,6 +67,7 @@ export interface GroupTools {
   readonly ownFailure: () => QuorateError | undefined;
   /** Returns true for a validator that may compute other results than this machine. It is given nothing to execute. */
   readonly wouldDiverge?: ((validator: NodeId, machine: CoordinationMachine) => boolean) | undefined;
+  readonly makeArchive?: MakeArchive | undefined;
   readonly replicateValues: GroupValues['replicatorFor'];
   readonly onError: (error: unknown, where: string) => void;
 }

@@ -16,10 +16,11 @@ import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
+import type { ValidatorArchive } from '../archive/archive.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
 import type { ValueReplicator } from '../values/value-replicator.ts';
-import type { GroupDefinition } from './definition.ts';
+import { encodeDefinition, type GroupDefinition, idOf } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
 import type { GroupFrame } from './frames.ts';
@@ -71,6 +72,7 @@ export class Validator {
   readonly values: ValueReplicator;
   readonly events: EventServer;
   readonly flow: FlowControl;
+  readonly archive: ValidatorArchive | undefined;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
   readonly #rows: RowReplicator;
@@ -95,6 +97,7 @@ export class Validator {
     const { name, founders, parameters } = definition;
     const { tree } = parts.machine;
     this.#rows = new RowReplicator({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
+    this.archive = this.#makeArchive();
     this.replica = new ReplicaDriver({
       setup: {
         self: parts.isLearner ? nobody : identity.id,
@@ -121,6 +124,7 @@ export class Validator {
     const { values } = parts.machine;
     this.values = parts.tools.replicateValues({
       store: parts.stores.values,
+      archive: this.archive?.values,
       values: {
         stateOf: (value) => (this.replica.state.isDamaged ? undefined : values.stateOf(value)),
         after: (value, limit) => (this.replica.state.isDamaged ? [] : values.after(value, limit)),
@@ -141,7 +145,25 @@ export class Validator {
     });
   }
 
+  #makeArchive(): ValidatorArchive | undefined {
+    const { tools, definition, stores, machine, submit } = this.#parts;
+    return tools.makeArchive?.({
+      ...tools,
+      group: idOf(definition),
+      definition: encodeDefinition(definition),
+      ancestors: definition.recovers,
+      pages: stores.rows,
+      values: machine.values,
+      replica: () => this.replica,
+      seq: () => this.#application.seq,
+      pin: (root) => this.#rows.pin(root),
+      chunks: (signal) => this.values.source(signal),
+      tick: () => submit(tickCommand),
+    });
+  }
+
   start(): void {
+    this.archive?.start();
     this.replica.start();
     if (this.#isStopped) return;
     this.#rows.start();
@@ -154,6 +176,7 @@ export class Validator {
     this.#tick.cancel();
     this.#tickFor = undefined;
     this.#isStopped = true;
+    this.archive?.stop();
     this.#check.stop();
     this.#reclaimer.stop();
     this.#rows.stop();
@@ -271,6 +294,7 @@ export class Validator {
   }
 
   #onEvent(event: ReplicaEvent): void {
+    this.archive?.onEvent(event);
     if (event.kind === 'executed') {
       for (const happened of this.#application.take(event.seq)) this.events.publish(happened);
       const hasExpired = this.#tickFor !== undefined && this.#tickFor <= event.time;

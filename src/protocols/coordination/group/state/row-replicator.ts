@@ -63,6 +63,7 @@ export class RowReplicator implements CheckpointStore {
   #held: Held[];
   /** It lasts over all attempts to reach the group. Nothing is deleted meanwhile. */
   #copy: { readonly copier: TreeCopier; seq: number } | undefined;
+  #pinned: Hash | undefined;
   #isDamaged = false;
   #isSuspect: boolean;
   #isRunning = false;
@@ -72,7 +73,7 @@ export class RowReplicator implements CheckpointStore {
     const { tree, clock } = parts;
     this.#held = parts.inherited.map((root) => ({ seq: 0, root }));
     this.#isSuspect = parts.isSuspect;
-    this.#collector = new PageCollector(tree, () => (this.#isPaused ? undefined : this.wholeRoots));
+    this.#collector = new PageCollector(tree, () => (this.#isPaused ? undefined : [...this.wholeRoots, this.#pinned]));
     this.#collecting = new Alarm(clock, () => this.#inBackground(() => this.#collect()));
     this.#scrubbing = new Alarm(clock, () => this.#inBackground(() => this.#scrub()));
   }
@@ -91,6 +92,12 @@ export class RowReplicator implements CheckpointStore {
 
   get wholeRoots(): Hash[] {
     return this.#held.map(({ root }) => root);
+  }
+
+  /** Keeps one of the whole roots, until the next call. */
+  pin(root: Hash | undefined): void {
+    if (this.#pinned !== undefined && this.#isRunning) this.#collecting.setBy(this.#parts.clock.now() + gatherMs);
+    this.#pinned = root;
   }
 
   /** The bytes of the copy that is under way. */

@@ -1,0 +1,94 @@
+/** A validator's large values in the archive: in its group's part, or still in that of an ancestor. */
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { Hash } from '../../../storage/chunk-store.ts';
+import type { FetchChunks } from '../values/tree-walk.ts';
+import type { ValueArchive } from '../values/value-archive.ts';
+import type { ArchiveSource } from './archive.ts';
+import { blocksFrom, chunksFrom, inParallel, ofChunk, type ReadBlock, type UploadRound } from './blocks.ts';
+import { blockKey, encodeBlock } from './format.ts';
+import type { LogView } from './log-view.ts';
+import type { ArchivePart } from './part.ts';
+
+export interface ArchivedValuesParts {
+  readonly source: ArchiveSource;
+  readonly part: ArchivePart;
+  readonly coldAfterMs: number;
+  /** Returns true if an entry or a snapshot that has yet to be written may need the value. */
+  readonly isWanted: (value: ValueReference) => boolean;
+  readonly signal: AbortSignal;
+}
+
+export class ArchivedValues implements ValueArchive {
+  readonly coldAfterMs: number;
+  readonly #parts: ArchivedValuesParts;
+  readonly #listeners = new Set<() => void>();
+  #log: LogView | undefined;
+  #inherited: ReadonlyMap<Hash, ArchivePart> = new Map();
+
+  constructor(parts: ArchivedValuesParts) {
+    this.#parts = parts;
+    this.coldAfterMs = parts.coldAfterMs;
+  }
+
+  reset(log: LogView, inherited: ReadonlyMap<Hash, ArchivePart>): void {
+    this.#log = log;
+    this.#inherited = inherited;
+    for (const listener of this.#listeners) listener();
+  }
+
+  onReset(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  get hasInherited(): boolean {
+    return this.#inherited.size > 0;
+  }
+
+  has({ hash }: ValueReference): boolean | undefined {
+    return this.#log && (this.#log.blocks.has(hash) || this.#inherited.has(hash));
+  }
+
+  awaits(value: ValueReference): boolean {
+    return this.has(value) !== true && this.#parts.isWanted(value);
+  }
+
+  /** Also writes the blocks again that the store has lost, while the disk still has them. */
+  async confirm(value: ValueReference, signal: AbortSignal): Promise<boolean> {
+    const { source, part } = this.#parts;
+    const blocks = this.#log?.below([value.hash]) ?? [];
+    const own = blocksFrom(source.chunks(signal).fetch, ofChunk);
+    // The store has checked each upload against its checksum. Only a malicious writer could have sent other bytes.
+    const trustsWriter = source.replica().state.group.f === 0;
+    let isWhole = blocks.length > 0;
+    await inParallel(blocks, async ({ hash, children }) => {
+      const key = blockKey(hash);
+      if (trustsWriter && (await part.store.stat(key, signal)) !== undefined) return;
+      const stored = await blocksFrom(this.fetcher(signal), ofChunk)(hash);
+      const block = stored ?? (await own(hash));
+      if (block === undefined || block.children.join() !== children.join()) isWhole = false;
+      else if (stored === undefined) await part.store.put(key, encodeBlock([...block.chunks.values()], 0), signal);
+    });
+    return isWhole;
+  }
+
+  fetcher(signal: AbortSignal): FetchChunks {
+    return chunksFrom((hash) => {
+      const home = this.#log?.blocks.has(hash) === true ? undefined : this.#inherited.get(hash);
+      return (home ?? this.#parts.part).block(hash, signal);
+    });
+  }
+
+  /** Returns false if a later round must try again. A value that nobody has must not hold up the log. */
+  async upload(value: ValueReference, round: UploadRound): Promise<boolean> {
+    const { source, signal } = this.#parts;
+    const supply = source.chunks(signal);
+    const ofValidators = blocksFrom(supply.fetch, ofChunk);
+    const ofArchive: ReadBlock = (hash) => blocksFrom(this.fetcher(signal), ofChunk)(hash);
+    const [first, second] = this.#inherited.has(value.hash) ? [ofArchive, ofValidators] : [ofValidators, ofArchive];
+    const outcome = await round.upload(value.hash, async (hash) => (await first(hash)) ?? second(hash));
+    signal.throwIfAborted();
+    if (outcome !== 'missing') return outcome === 'done';
+    return supply.isExhausted() || source.values.stateOf(value) !== 'used';
+  }
+}

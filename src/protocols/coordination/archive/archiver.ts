@@ -1,0 +1,345 @@
+/**
+ * Keeps the archive up to date with one validator. Agreement never waits for it.
+ *
+ * Every validator reads the archive's log, and compares it with the batches that it has executed. The author of the last
+ * entry goes on writing. If a change stays out of the log for too long, the next validator takes over.
+ */
+import { messageOf, QuorateError, stopped } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { within } from '../../../base/runtime/waiting.ts';
+import type { ReplicaEvent } from '../../pbft/effects.ts';
+import { nullBatch } from '../../pbft/messages.ts';
+import type { JournalMirror } from '../../replication/feed-journal.ts';
+import type { ArchiveSettings, ArchiveSource, ArchiveStatus, ValidatorArchive } from './archive.ts';
+import { ArchivedValues } from './archived-values.ts';
+import { Backlog } from './backlog.ts';
+import { FeedBacklog } from './feed-backlog.ts';
+import { entryKey } from './format.ts';
+import { LogView } from './log-view.ts';
+import { ArchivePart, blocksOf } from './part.ts';
+import { deleteAncestors, deleteBefore, snapshotIntervalMs } from './retention.ts';
+import { ArchiveWriter, canFollow, entryBytes, isSnapshotDue } from './writer.ts';
+
+// All in milliseconds.
+const writeMs = 1_000;
+const readMs = 500;
+const retryMs = 1_000;
+/** How old a change may be before the first of the others takes over. Each further one waits for one more read. */
+const takeoverMs = 2_500;
+/** How often a validator checks that the store works, and still has the log that it knows. */
+const checkMs = 30_000;
+const flushMs = 5_000;
+
+const never = Number.POSITIVE_INFINITY;
+
+export interface ArchiverParts extends ArchiveSettings {
+  readonly journal: JournalMirror | undefined;
+  readonly report: (level: 'warn' | 'error', message: string) => void;
+}
+
+export class Archiver implements ValidatorArchive {
+  readonly values: ArchivedValues;
+  readonly #parts: ArchiverParts;
+  readonly #source: ArchiveSource;
+  readonly #part: ArchivePart;
+  readonly #backlog = new Backlog();
+  readonly #feeds: FeedBacklog;
+  readonly #stopping = new AbortController();
+  readonly #turns: Alarm;
+  readonly #expiry: Alarm;
+  readonly #unwatch: ((() => void) | undefined)[] = [];
+  #log: LogView | undefined;
+  #writer: ArchiveWriter | undefined;
+  #isBusy = false;
+  /** The batches up to this one were compared with the log. */
+  #compared = 0;
+  /** The number of the base before which this validator has deleted everything. */
+  #expired = 0;
+  #earliest: number | undefined;
+  readonly #failures = new Map<'writing' | 'deleting', string>();
+  #flush: { readonly at: number; readonly resolve: () => void } | undefined;
+  // On the monotonic clock.
+  #behindSince: number;
+  #snapshotDueSince = never;
+  /** When another writer last showed that it has reason to be late. */
+  #excusedAt = -never;
+  #checkedAt = -never;
+  #restUntil = -never;
+  /** How long the round took in which this validator was displaced. A slow store needs more patience. */
+  #lostRoundMs = 0;
+
+  constructor(source: ArchiveSource, parts: ArchiverParts) {
+    const { signal } = this.#stopping;
+    this.#parts = parts;
+    this.#source = source;
+    this.#part = new ArchivePart(parts.stores, source.group, signal);
+    this.#feeds = new FeedBacklog(parts.journal);
+    this.#behindSince = this.#now;
+    this.#turns = new Alarm(source.clock, () => this.#turn());
+    this.#expiry = new Alarm(source.clock, () => this.#expire());
+    this.values = new ArchivedValues({
+      source,
+      signal,
+      part: this.#part,
+      coldAfterMs: parts.coldAfterMs,
+      isWanted: (value) => this.#writer?.isTakingSnapshot === true || this.#backlog.usesAfter(this.#archived, value),
+    });
+    this.#unwatch.push(
+      source.values.listen((value) => {
+        if (value.state === 'used') this.#backlog.onUsed(source.seq(), value);
+      }),
+    );
+  }
+
+  start(): void {
+    const { log, replicated } = this.#source.replica().state;
+    this.#backlog.skipTo(log.low);
+    for (let seq = log.low + 1; seq <= replicated.executed; seq++) {
+      const slot = log.slots.get(seq);
+      this.#backlog.add(seq, slot?.batches.get(slot.committed ?? '') ?? nullBatch, this.#now);
+    }
+    this.#unwatch.push(this.#feeds.watch(() => this.#now, this.#wake));
+    this.#wake();
+  }
+
+  onEvent(event: ReplicaEvent): void {
+    const backlog = this.#backlog;
+    if (event.kind === 'executed') backlog.add(event.seq, event.batch, this.#now);
+    else if (event.kind === 'stable') {
+      const { proof } = this.#source.replica().state.stable;
+      const batch = backlog.get(proof.head.seq);
+      if (batch !== undefined) batch.proof = proof;
+      if (event.seq > backlog.last) backlog.skipTo(event.seq);
+      backlog.trim(this.#compared, event.seq);
+    } else return;
+    this.#behindSince = Math.min(this.#behindSince, this.#now);
+    this.#wake();
+  }
+
+  status(): ArchiveStatus {
+    return {
+      location: this.#parts.stores.root.location,
+      lagMs: Math.round(Math.max(0, this.#now - this.#lackingSince)),
+      earliest: this.#earliest,
+      failure: this.#failures.get('writing') ?? this.#failures.get('deleting'),
+    };
+  }
+
+  async flush(): Promise<void> {
+    if (this.#lackingSince === never || this.#rank === never || this.#stopping.signal.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#flush = { at: this.#now, resolve };
+    this.#restUntil = -never;
+    this.#wake();
+    await within(this.#source.clock, flushMs, promise);
+  }
+
+  stop(): void {
+    this.#stopping.abort(stopped());
+    this.#turns.cancel();
+    this.#expiry.cancel();
+    for (const unwatch of this.#unwatch) unwatch?.();
+  }
+
+  get #now(): number {
+    return this.#source.clock.now();
+  }
+
+  get #archived(): number {
+    return this.#log?.isSound === true ? this.#log.seq : 0;
+  }
+
+  get #lackingSince(): number {
+    return Math.min(this.#behindSince, this.#feeds.since);
+  }
+
+  /** 0 for the last writer, and from 1 on for the other validators. */
+  get #rank(): number {
+    const { group, self, isDamaged } = this.#source.replica().state;
+    const own = group.validators.indexOf(self);
+    if (own < 0 || isDamaged) return never;
+    const last = Math.max(0, group.validators.indexOf(this.#log?.author ?? ('' as typeof self)));
+    return (own - last + group.validators.length) % group.validators.length;
+  }
+
+  readonly #wake = (): void => {
+    if (!this.#isBusy && !this.#stopping.signal.aborted) this.#turns.setBy(Math.max(this.#now, this.#restUntil));
+  };
+
+  async #turn(): Promise<void> {
+    const began = this.#now;
+    this.#isBusy = true;
+    const restMs = await this.#attempt('writing', () => this.#work());
+    this.#isBusy = false;
+    if (this.#stopping.signal.aborted) return;
+    if (restMs === undefined) {
+      // Pinned pages and values would fill the disk during an outage.
+      this.#writer?.dropSnapshot();
+      this.#excusedAt = this.#now;
+      this.#checkedAt = -never;
+    }
+    if (restMs === undefined || this.#lackingSince > (this.#flush?.at ?? never)) this.#flush?.resolve();
+    this.#restUntil = restMs === undefined ? this.#now + retryMs : began + (this.#flush ? restMs / 10 : restMs);
+    const hasWork = restMs === undefined || Math.min(this.#lackingSince, this.#snapshotDueSince) < never;
+    this.#turns.set(hasWork ? Math.max(this.#now, this.#restUntil) : this.#checkedAt + this.#checkMs);
+  }
+
+  get #checkMs(): number {
+    return Math.min(checkMs, snapshotIntervalMs(this.#parts.keepMs) / 3);
+  }
+
+  /** Returns the least time until the next turn. */
+  async #work(): Promise<number> {
+    const isCheckDue = this.#now >= this.#checkedAt + this.#checkMs;
+    const log = isCheckDue || this.#log === undefined ? await this.#check() : this.#log;
+    if (this.#writer === undefined) await this.#read(log);
+    this.#compare(log);
+    if (this.#rank === never) this.#resign();
+    else if (this.#writer === undefined && this.#mayTakeOver(log)) {
+      const own = { source: this.#source, part: this.#part, backlog: this.#backlog, feeds: this.#feeds };
+      this.#writer = new ArchiveWriter({
+        ...this.#parts,
+        ...own,
+        log,
+        values: this.values,
+        signal: this.#stopping.signal,
+      });
+    }
+    if (this.#writer === undefined) return readMs;
+    const began = this.#now;
+    const written = await this.#writer.write();
+    this.#compare(log);
+    if (written !== 'displaced') return written === 'more' ? 0 : writeMs;
+    this.#resign();
+    this.#lostRoundMs = this.#now - began;
+    return readMs;
+  }
+
+  #mayTakeOver(log: LogView): boolean {
+    const since = Math.min(this.#lackingSince, this.#snapshotDueSince + 2 * this.#checkMs);
+    const isAlone = this.#source.replica().state.group.validators.length === 1;
+    // One that has the batches goes first, because a new snapshot leaves out the points before it.
+    const leavesGap = log.isSound && !canFollow(log, this.#backlog) && !isAlone;
+    if (!leavesGap && (this.#rank === 0 || (this.#flush !== undefined && since < never))) return true;
+    const waitMs = takeoverMs * (leavesGap ? 2 : 1) + (this.#rank - 1) * readMs + 2 * this.#lostRoundMs;
+    return this.#now - Math.max(since, this.#excusedAt) >= waitMs;
+  }
+
+  #resign(): void {
+    this.#writer?.dropSnapshot();
+    this.#writer = undefined;
+  }
+
+  /** Returns the log. Reads it anew if its last known entry is gone: that has expired, or the store has lost it. */
+  async #check(): Promise<LogView> {
+    const { signal } = this.#stopping;
+    const began = this.#now;
+    let log = this.#log;
+    if (log !== undefined) {
+      await this.#read(log);
+      const { value: newest } = await this.#part.snapshots().next();
+      const isThere = log.number === 0 || (await this.#part.store.stat(entryKey(log.number), signal)) !== undefined;
+      const snapshotAt = newest?.number ?? 0;
+      if (!isThere || snapshotAt > log.number + 1 || snapshotAt < (log.generation?.number ?? 0)) log = undefined;
+    }
+    log ??= await this.#load();
+    this.#checkedAt = began;
+    this.#lostRoundMs /= 2;
+    return log;
+  }
+
+  async #load(): Promise<LogView> {
+    const { signal } = this.#stopping;
+    const log = new LogView();
+    const base = await this.#part.base();
+    if (base !== undefined) log.apply(base.entry, base.snapshot);
+    await this.#read(log);
+    const ancestors = log.generation?.borrows === false ? [] : this.#source.ancestors;
+    const inherited = await blocksOf(this.#parts.stores, ancestors, signal);
+    signal.throwIfAborted();
+    this.#resign();
+    this.#log = log;
+    this.#compared = 0;
+    this.#expired = 0;
+    this.values.reset(log, inherited);
+    this.#expiry.set(this.#now);
+    return log;
+  }
+
+  async #read(log: LogView): Promise<void> {
+    for await (const entry of this.#part.entries(log.number + 1)) {
+      this.#resign();
+      if (entry === undefined) log.skip();
+      else {
+        const isBusy = entry.blocks.length > 0 || entry.snapshot.length > 0 || entry.bytes >= entryBytes;
+        // A writer that adds batches to a broken log has not noticed that.
+        const isUseful = log.isSound || entry.batches.length === 0;
+        if (isUseful && (isBusy || entry.author !== log.author)) this.#excusedAt = this.#now;
+        log.apply(entry, await this.#part.snapshotOf(entry));
+      }
+    }
+    this.#stopping.signal.throwIfAborted();
+  }
+
+  /** Finds out what the log lacks. */
+  #compare(log: LogView): void {
+    const backlog = this.#backlog;
+    const { state, time } = this.#source.replica();
+    for (let seq = Math.max(this.#compared + 1, backlog.first); seq <= this.#archived; seq++) {
+      const batch = backlog.get(seq);
+      if (batch === undefined) break;
+      if (!log.contradicts(seq, batch)) continue;
+      log.isSound = false;
+      const message = `The archive ${this.#part.store.location} differs from what the validators decided at sequence ${seq}. It goes on from a new snapshot. Unless this validator was restored from a backup, check who writes there.`;
+      this.#parts.report('error', message);
+    }
+    this.#compared = Math.min(this.#archived, backlog.last);
+    backlog.trim(this.#compared, state.log.low);
+    this.#feeds.trim(log.feeds);
+    this.#behindSince = canFollow(log, backlog)
+      ? (backlog.get(log.seq + 1)?.at ?? never)
+      : Math.min(this.#behindSince, this.#now);
+    const isDue = isSnapshotDue(log, time, this.#parts.keepMs);
+    this.#snapshotDueSince = isDue ? Math.min(this.#snapshotDueSince, this.#now) : never;
+    this.#earliest ??= log.generation?.writtenAt;
+    if (this.values.hasInherited && log.generation?.borrows === false) this.values.reset(log, new Map());
+  }
+
+  async #expire(): Promise<void> {
+    const { stores, keepMs } = this.#parts;
+    const part = this.#part;
+    await this.#attempt('deleting', async () => {
+      const { time } = this.#source.replica();
+      const base =
+        this.#writer &&
+        (await part.base(({ number, writtenAt }) => number > this.#expired && writtenAt <= time - keepMs));
+      if (base !== undefined) {
+        await deleteBefore(part, base, (hash) => this.#log?.blocks.has(hash) === true);
+        if (!base.snapshot.borrows) await deleteAncestors(stores, part, this.#source.ancestors, time);
+        this.#expired = base.entry.number;
+      }
+      this.#earliest = await part.earliest();
+    });
+    const waitMs = this.#failures.has('deleting') ? this.#checkMs : snapshotIntervalMs(keepMs) / 4;
+    if (!this.#stopping.signal.aborted) this.#expiry.set(this.#now + waitMs);
+  }
+
+  /** Returns undefined if the work fails. The status then says why, until the same work succeeds. */
+  async #attempt<T>(what: 'writing' | 'deleting', work: () => Promise<T>): Promise<T | undefined> {
+    const { report, stores } = this.#parts;
+    try {
+      const result = await work();
+      if (this.#failures.delete(what) && this.#failures.size === 0)
+        report('warn', `The archive ${stores.root.location} works again.`);
+      return result;
+    } catch (error) {
+      if (this.#stopping.signal.aborted) return undefined;
+      const message = messageOf(error);
+      if (!(error instanceof QuorateError) && message !== this.#failures.get(what))
+        this.#source.onError(error, 'archiving');
+      else if (this.#failures.size === 0) report('error', `${message} The mesh goes on, and tries again.`);
+      this.#failures.set(what, message);
+      return undefined;
+    }
+  }
+}

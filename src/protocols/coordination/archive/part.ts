@@ -1,0 +1,136 @@
+/** Reads one group's part of an archive. */
+import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
+import type { ObjectInfo, ObjectStore } from '../../../storage/objects/object-store.ts';
+import type { Ancestor, ArchiveStores } from './archive.ts';
+import {
+  type ArchivedSnapshot,
+  blockKey,
+  decodeBlock,
+  decodeEntry,
+  decodeSnapshot,
+  entriesPerFolder,
+  entryFolder,
+  entryKey,
+  isDamagedArchive,
+  type SignedEntry,
+  type SnapshotName,
+  snapshotKey,
+  snapshotNameIn,
+} from './format.ts';
+
+/** A snapshot, and the entry that makes it count. */
+export interface Base {
+  readonly entry: SignedEntry;
+  readonly snapshot: ArchivedSnapshot;
+}
+
+/** The most entries that are requested at once. */
+const maxAhead = 32;
+
+export class ArchivePart {
+  readonly store: ObjectStore;
+  readonly group: string;
+  readonly signal: AbortSignal | undefined;
+
+  constructor(stores: ArchiveStores, group: string, signal?: AbortSignal) {
+    this.store = stores.ofGroup(group);
+    this.group = group;
+    this.signal = signal;
+  }
+
+  /** Yields the entries from this number up to the first that is absent, and undefined for a damaged one. */
+  async *entries(from: number): AsyncGenerator<SignedEntry | undefined, void> {
+    for (let number = from; ; ) {
+      // A reader that keeps up asks for one at a time.
+      const length = Math.min(maxAhead, Math.max(1, number - from - 1));
+      for (const bytes of await Promise.all(Array.from({ length }, (_, at) => this.#get(entryKey(number + at))))) {
+        if (bytes === undefined) return;
+        yield decodeEntry(bytes, this.group, number++);
+      }
+    }
+  }
+
+  /** Returns the last entry, also if some are absent between `from` and that one. */
+  async lastEntry(from: number): Promise<ObjectInfo | undefined> {
+    let last: ObjectInfo | undefined;
+    for (let number = from; ; number += entriesPerFolder) {
+      const before = last;
+      for await (const object of this.store.list(entryFolder(number), this.signal)) last = object;
+      if (last === before) return last;
+    }
+  }
+
+  /** Newest first. A writer that failed may have left one that no entry names. */
+  async *snapshots(): AsyncGenerator<SnapshotName & { readonly object: ObjectInfo }, void> {
+    for await (const object of this.store.list('snapshots/', this.signal)) {
+      const name = snapshotNameIn(object.key);
+      if (name !== undefined) yield { ...name, object };
+    }
+  }
+
+  /** Returns the time of the oldest snapshot. */
+  async earliest(): Promise<number | undefined> {
+    let earliest: number | undefined;
+    for await (const { writtenAt } of this.snapshots()) earliest = writtenAt;
+    return earliest;
+  }
+
+  /** Returns the newest sound snapshot among those that fit. */
+  async base(fits: (name: SnapshotName) => boolean = () => true): Promise<Base | undefined> {
+    for await (const name of this.snapshots()) {
+      if (!fits(name)) continue;
+      const { value: entry } = await this.entries(name.number).next();
+      if (entry?.snapshot[0]?.hash !== name.hash) continue;
+      const snapshot = await this.snapshotOf(entry);
+      if (snapshot !== undefined) return { entry, snapshot };
+    }
+    return undefined;
+  }
+
+  /** Returns undefined if the entry names no snapshot, or that is missing or damaged. */
+  async snapshotOf({ number, writtenAt, snapshot: [named] }: SignedEntry): Promise<ArchivedSnapshot | undefined> {
+    const bytes = named && (await this.#get(snapshotKey({ number, writtenAt, ...named })));
+    return bytes !== undefined && hashOf(bytes) === named?.hash ? decodeSnapshot(bytes) : undefined;
+  }
+
+  /** Returns the sound chunks of a block, by hash. */
+  async block(hash: Hash, signal = this.signal): Promise<Map<Hash, Uint8Array>> {
+    return decodeBlock((await this.#get(blockKey(hash), signal)) ?? new Uint8Array(0));
+  }
+
+  /** An object that cannot be decrypted is empty, so it counts as damaged like any other. */
+  async #get(key: string, signal = this.signal): Promise<Uint8Array | undefined> {
+    try {
+      return await this.store.get(key, signal);
+    } catch (error) {
+      if (isDamagedArchive(error)) return new Uint8Array(0);
+      throw error;
+    }
+  }
+}
+
+/** Returns where the blocks are that a group needs which continues these ancestors. */
+export async function blocksOf(
+  stores: ArchiveStores,
+  ancestors: readonly Ancestor[],
+  signal?: AbortSignal,
+): Promise<Map<Hash, ArchivePart>> {
+  const homes = new Map<Hash, ArchivePart>();
+  for (const { group, seq } of ancestors) {
+    const part = new ArchivePart(stores, group, signal);
+    // A backup file may be older than every snapshot.
+    const base = (await part.base((name) => name.seq <= seq)) ?? (await part.base());
+    if (base === undefined) continue;
+    const note = ({ blocks }: Pick<ArchivedSnapshot, 'blocks'>): void => {
+      for (const { hash } of blocks) if (!homes.has(hash)) homes.set(hash, part);
+    };
+    note(base.snapshot);
+    for await (const entry of part.entries(base.entry.number + 1)) {
+      if (entry === undefined) continue;
+      note(entry);
+      if (entry.seq >= seq) break;
+    }
+    if (!base.snapshot.borrows) break;
+  }
+  return homes;
+}

@@ -1,0 +1,179 @@
+/**
+ * Computes the agreed state at a point in time from an archive, and trusts nothing but the group's id.
+ *
+ * A quorum has signed the snapshot, which names the rows and values by hash. A validator has signed each entry, which
+ * names the one before. And the replay must arrive at each later checkpoint that a quorum has signed.
+ */
+import type { Hash } from '../../../storage/chunk-store.ts';
+import type { RowTree } from '../../../storage/tree/row-tree.ts';
+import { decodeBatch, decodeStable, headDigest } from '../../pbft/encoding.ts';
+import { type Group, type GroupParameters, isValidator } from '../../pbft/group.ts';
+import type { CheckpointProof } from '../../pbft/messages.ts';
+import {
+  applicationStateOf,
+  createReplicated,
+  executeBatch,
+  type Replicated,
+  restoreSnapshot,
+  takeSnapshot,
+} from '../../pbft/replicated.ts';
+import { checkProof, type SignatureClaim } from '../../pbft/validate.ts';
+import { isSigned } from '../certificates/verify.ts';
+import { type CoordinationMachine, rowsRootOf } from '../machine/machine.ts';
+import { blocksFrom, chunksFrom, inParallel, ofPage } from './blocks.ts';
+import { blockKey, damagedArchive, entryKey, type SignedEntry } from './format.ts';
+import type { ArchivePart, Base } from './part.ts';
+
+const maxQueuedBytes = 16 << 20;
+
+export interface ReplayParts {
+  readonly part: ArchivePart;
+  readonly definition: { readonly id: Uint8Array; readonly founders: Group; readonly parameters: GroupParameters };
+  readonly base: Base;
+  /** In milliseconds since 1970, or Infinity. */
+  readonly at: number;
+  /** Its store is empty. */
+  readonly tree: RowTree;
+  /** Calls `begin` with a machine on `tree`, in its founding state. */
+  readonly withMachine: <T>(begin: (machine: CoordinationMachine) => T) => Promise<T>;
+}
+
+export interface Replayed {
+  readonly machine: CoordinationMachine;
+  readonly state: Replicated;
+  /** The records of a node's file of feeds. */
+  readonly envelopes: readonly Uint8Array[];
+  /** Set if the log has a gap at the point: the time from which it goes on. */
+  readonly gapUntil: number | undefined;
+}
+
+/** Throws `ARCHIVE_UNAVAILABLE`, and what the machine throws. */
+export const replayArchive = (parts: ReplayParts): Promise<Replayed> => new Replay(parts).run();
+
+class Replay {
+  readonly #parts: ReplayParts;
+  /** By epoch. */
+  readonly #groups: Group[];
+  /** The digests that a quorum has signed, by sequence. */
+  readonly #certified = new Map<number, Hash>();
+  /** The latest point that can be restored despite damage that is found now. */
+  #soundUntil: number;
+
+  constructor(parts: ReplayParts) {
+    this.#parts = parts;
+    this.#groups = [parts.definition.founders];
+    this.#soundUntil = parts.base.entry.writtenAt - 1;
+  }
+
+  async run(): Promise<Replayed> {
+    const { part, base, at, tree } = this.#parts;
+    const end = await part.lastEntry(base.entry.number);
+    const { machine, state } = await this.#begin();
+    let envelopes: Uint8Array[] = [];
+    let last: SignedEntry | undefined;
+    for await (const entry of part.entries(base.snapshot.from)) {
+      if (entry === undefined) break;
+      const isGap = last !== undefined && entry.seq - entry.batches.length !== last.seq;
+      if (isGap && entry.snapshot.length > 0 && entry.writtenAt > at)
+        return { machine, state, envelopes, gapUntil: entry.writtenAt };
+      if (isGap || entry.previous !== (last?.hash ?? entry.previous)) break;
+      this.#checkAuthor(entry, state);
+      if (entry.writtenAt <= at) {
+        if (entry.feeds.areWhole) envelopes = [];
+        for (const envelope of entry.feeds.envelopes) envelopes.push(new Uint8Array(envelope));
+      }
+      if (!this.#execute(entry, state)) return { machine, state, envelopes, gapUntil: undefined };
+      if (tree.store.queuedBytes > maxQueuedBytes) await tree.store.flush();
+      last = entry;
+      if (entry.number >= base.entry.number) this.#soundUntil = entry.writtenAt;
+      // A mesh that still runs would keep the replay going.
+      if (entryKey(entry.number) === end?.key) return { machine, state, envelopes, gapUntil: undefined };
+    }
+    if (at <= this.#soundUntil) return { machine, state, envelopes, gapUntil: undefined };
+    throw this.#damaged(
+      `${entryKey(last === undefined ? base.snapshot.from : last.number + 1)} is missing or was changed`,
+    );
+  }
+
+  async #begin(): Promise<Pick<Replayed, 'machine' | 'state'>> {
+    const { base, definition, withMachine } = this.#parts;
+    const { founders, parameters } = definition;
+    const stable = decodeStable(base.snapshot.stable);
+    const own = stable && applicationStateOf(stable.state, stable.proof.head, parameters);
+    if (stable === undefined || own === undefined) throw this.#damaged('a snapshot does not match its digest');
+    // Nobody signs the founding state, so it is not taken from the archive.
+    const isFounding = stable.proof.head.seq === 0;
+    if (!isFounding) {
+      for (const proof of [...stable.epochs, stable.proof]) this.#accept(proof);
+      await this.#copyRows(rowsRootOf(own));
+    }
+    return withMachine((machine) => {
+      const state = createReplicated(machine, founders);
+      if (!isFounding) restoreSnapshot(state, stable.state, parameters);
+      return { machine, state };
+    });
+  }
+
+  async #copyRows(root: Hash | undefined): Promise<void> {
+    const { part, tree } = this.#parts;
+    for (let level = root === undefined ? [] : [root]; level.length > 0; ) {
+      const below: Hash[] = [];
+      await inParallel(level, async (hash) => {
+        const block = await blocksFrom(
+          chunksFrom((name) => part.block(name)),
+          ofPage,
+        )(hash);
+        if (block === undefined) throw this.#damaged(`${blockKey(hash)} is missing or was changed`);
+        for (const [name, page] of block.chunks) tree.store.put(name, page);
+        below.push(...block.children);
+        if (tree.store.queuedBytes > maxQueuedBytes) await tree.store.flush();
+      });
+      level = below;
+    }
+  }
+
+  #accept(proof: CheckpointProof): void {
+    const claims: SignatureClaim[] = [];
+    const context = { groupId: this.#parts.definition.id, founding: '' };
+    if (checkProof(context, this.#groups[proof.epoch], proof, claims) !== undefined || !claims.every(isSigned)) {
+      throw this.#damaged(`the validators have not signed its checkpoint ${proof.head.seq}`);
+    }
+    this.#groups[proof.head.group.epoch] ??= proof.head.group;
+    this.#certified.set(proof.head.seq, headDigest(proof.head));
+  }
+
+  #checkAuthor({ proofs, author, number }: SignedEntry, { membership }: Replicated): void {
+    for (const proof of proofs) this.#accept(proof);
+    // A validator may write once more before it learns that it was removed.
+    const groups = this.#groups.slice(Math.max(0, membership.current.epoch - 1));
+    if (!groups.some((group) => isValidator(group, author)))
+      throw this.#damaged(`no validator has signed ${entryKey(number)}`);
+  }
+
+  /** Returns false if it has come to a batch after the point. */
+  #execute({ batches, seq, number }: SignedEntry, state: Replicated): boolean {
+    const { definition, at, tree } = this.#parts;
+    const done = state.executed - (seq - batches.length);
+    if (done < 0) throw this.#damaged(`batches are missing before ${entryKey(number)}`);
+    for (const bytes of batches.slice(done)) {
+      const batch = decodeBatch(bytes, definition.parameters)?.batch;
+      if (batch === undefined) throw this.#damaged(`${entryKey(number)} has a batch that cannot be read`);
+      if (batch.time > at) return false;
+      executeBatch(state, batch, definition.parameters);
+      (state.application as CoordinationMachine).takeEvents();
+      tree.spill();
+      const certified = this.#certified.get(state.executed);
+      if (certified !== undefined && certified !== headDigest(takeSnapshot(state, definition.parameters).head)) {
+        throw this.#damaged(
+          `its log does not lead to the checkpoint ${state.executed} that the validators have signed`,
+        );
+      }
+    }
+    return true;
+  }
+
+  #damaged(what: string): Error {
+    const earlier = new Date(this.#soundUntil).toISOString();
+    return damagedArchive(this.#parts.part.store.location, `${what}. Put the object back, or try --at ${earlier}`);
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Appends to an archive's log, for as long as no other validator does. Each entry is created only if its number is
+ * free, so of two writers one finds out, and nothing is overwritten. An entry comes after all blocks that it needs.
+ */
+import { reportUnless } from '../../../base/catching.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { hashOf } from '../../../storage/chunk-store.ts';
+import { parametersOf } from '../../pbft/state.ts';
+import type { ArchiveSettings, ArchiveSource } from './archive.ts';
+import type { ArchivedValues } from './archived-values.ts';
+import type { Backlog, Decided } from './backlog.ts';
+import { inParallel, UploadRound } from './blocks.ts';
+import type { FeedBacklog } from './feed-backlog.ts';
+import {
+  type ArchivedSnapshot,
+  type Entry,
+  encodeSnapshot,
+  entryKey,
+  groupKey,
+  signEntry,
+  snapshotKey,
+} from './format.ts';
+import type { LogView } from './log-view.ts';
+import type { ArchivePart } from './part.ts';
+import { snapshotIntervalMs } from './retention.ts';
+import { SnapshotUpload } from './snapshot-upload.ts';
+
+/** The batches of one entry. */
+export const entryBytes = 4 << 20;
+/** How long a round begins uploads for the log, and then for a snapshot, in milliseconds. */
+const logRoundMs = 600;
+const snapshotRoundMs = 300;
+/** A longer log is worth a snapshot, because a start and a restore read all of it. */
+const generationBytes = 16 << 20;
+const generationEntries = 3_600;
+
+export interface WriterParts extends ArchiveSettings {
+  readonly source: ArchiveSource;
+  readonly part: ArchivePart;
+  readonly log: LogView;
+  readonly backlog: Backlog;
+  readonly feeds: FeedBacklog;
+  readonly values: ArchivedValues;
+  readonly signal: AbortSignal;
+}
+
+/** `more`: there is work left that need not wait. `displaced`: the next entry exists already. */
+export type Written = 'more' | 'rest' | 'displaced';
+
+/** Returns true if the batches of this backlog can go on from the log. */
+export const canFollow = (log: LogView, backlog: Backlog): boolean => log.isSound && backlog.first <= log.seq + 1;
+
+/** `time` is agreed time. */
+export function isSnapshotDue({ generation, number }: LogView, time: number, keepMs: number): boolean {
+  if (generation === undefined || generation.borrows) return true;
+  if (generation.logBytes > Math.max(generationBytes, generation.rowBytes)) return true;
+  return number - generation.number >= generationEntries || time - generation.writtenAt >= snapshotIntervalMs(keepMs);
+}
+
+export class ArchiveWriter {
+  readonly #parts: WriterParts;
+  #snapshot: SnapshotUpload | undefined;
+  /** The changes of validators that this writer has proved. Undefined before its first entry. */
+  #provedEpochs: number | undefined;
+  #isTicking = false;
+
+  constructor(parts: WriterParts) {
+    this.#parts = parts;
+  }
+
+  get isTakingSnapshot(): boolean {
+    return this.#snapshot !== undefined;
+  }
+
+  dropSnapshot(): void {
+    this.#snapshot = undefined;
+    this.#parts.source.pin(undefined);
+  }
+
+  /** Uploads for about a second at most, and appends what is ready. */
+  async write(): Promise<Written> {
+    const { log, source, feeds } = this.#parts;
+    // The others must know before the uploads begin, or they would make them too.
+    if (log.author !== source.identity.id && !(await this.#append({}))) return 'displaced';
+    this.#planSnapshot();
+    const snapshot = this.#snapshot;
+    const [ready, ofLog] = await this.#uploadBatches();
+    const ofSnapshot = this.#round(snapshotRoundMs, ofLog);
+    await snapshot?.advance(ofSnapshot);
+    const blocks = [...ofLog.added, ...ofSnapshot.added];
+    if (ready.length > 0 || blocks.length > 0 || Number.isFinite(feeds.since)) {
+      for (const { values } of ready) for (const { hash } of values) snapshot?.roots.add(hash);
+      if (!(await this.#append({ ...this.#contentOf(ready), blocks }))) return 'displaced';
+    }
+    if (snapshot?.isDone === true && (snapshot.from === undefined || log.seq >= snapshot.seq)) {
+      return (await this.#appendSnapshot(snapshot)) ? 'more' : 'displaced';
+    }
+    return ofLog.isOver || ofSnapshot.isOver || sizeOf(ready) >= entryBytes ? 'more' : 'rest';
+  }
+
+  #planSnapshot(): void {
+    const { log, backlog, source, keepMs } = this.#parts;
+    const { state, time } = source.replica();
+    const followsLog = canFollow(log, backlog);
+    const begun = this.#snapshot;
+    // Its uploads are not lost: the next one finds them in the log.
+    if (begun !== undefined && !(begun.from === undefined ? backlog.first <= begun.seq + 1 : followsLog))
+      this.dropSnapshot();
+    if (this.#snapshot !== undefined || (followsLog && !isSnapshotDue(log, time, keepMs))) return;
+    // An older checkpoint would keep the entries since then, with all that was deleted meanwhile.
+    if (!followsLog || state.log.low >= log.seq) this.#snapshot = new SnapshotUpload({ ...this.#parts, followsLog });
+    else if (!this.#isTicking) this.#reachCheckpoint().catch(reportUnless(source.onError, 'archiving', QuorateError));
+  }
+
+  async #reachCheckpoint(): Promise<void> {
+    const { source, signal } = this.#parts;
+    const { state } = source.replica();
+    const interval = parametersOf(state).checkpointInterval;
+    const goal = Math.ceil(state.replicated.executed / interval) * interval;
+    this.#isTicking = true;
+    try {
+      for (let ticks = 0; ticks < interval && state.replicated.executed < goal && !signal.aborted; ticks++)
+        await source.tick();
+    } finally {
+      this.#isTicking = false;
+    }
+  }
+
+  #round(ms: number, before?: UploadRound): UploadRound {
+    const { part, log, source, signal } = this.#parts;
+    const end = source.clock.now() + ms;
+    const added = new Set(before?.added.map(({ hash }) => hash));
+    return new UploadRound({
+      store: part.store,
+      number: log.number + 1,
+      has: (hash) => log.blocks.has(hash) || added.has(hash),
+      isLate: () => source.clock.now() > end,
+      signal,
+    });
+  }
+
+  /** Returns the next batches whose large values are all in the store. */
+  async #uploadBatches(): Promise<readonly [Decided[], UploadRound]> {
+    const { log, backlog, values } = this.#parts;
+    const round = this.#round(logRoundMs);
+    const next: Decided[] = [];
+    for (let bytes = 0; log.isSound && bytes < entryBytes; ) {
+      const batch = backlog.get(log.seq + 1 + next.length);
+      if (batch === undefined) break;
+      next.push(batch);
+      bytes += batch.bytes.length;
+    }
+    const lacking = new Set(next.flatMap((batch) => batch.values));
+    await inParallel(round.whileOpen(lacking), async (value) => {
+      if (await values.upload(value, round)) lacking.delete(value);
+    });
+    const waiting = next.findIndex((batch) => batch.values.some((value) => lacking.has(value)));
+    return [waiting < 0 ? next : next.slice(0, waiting), round];
+  }
+
+  #contentOf(ready: readonly Decided[]): Partial<Entry> {
+    const { log } = this.#parts;
+    return {
+      seq: log.seq + ready.length,
+      time: ready.reduce((latest, { time }) => Math.max(latest, time), log.time),
+      batches: ready.map(({ bytes }) => bytes),
+      proofs: ready.flatMap(({ proof }) => proof ?? []).slice(-1),
+    };
+  }
+
+  async #appendSnapshot(upload: SnapshotUpload): Promise<boolean> {
+    const { log, part, source, stores, keepMs, signal } = this.#parts;
+    const number = log.number + 1;
+    const { stable, borrows, rowBytes, from = number } = upload;
+    const blocks = log.below(upload.roots);
+    const snapshot = {
+      stable,
+      borrows,
+      rowBytes,
+      from,
+      blocks,
+      keepMs: Math.min(Math.ceil(keepMs), Number.MAX_SAFE_INTEGER),
+    };
+    const bytes = encodeSnapshot(snapshot);
+    const { seq, time } = upload.from === undefined ? upload : log;
+    const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, hash: hashOf(bytes) };
+    await part.store.put(snapshotKey(name), bytes, signal);
+    await stores.root.create(groupKey(source.group), source.definition, signal);
+    const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot);
+    this.dropSnapshot();
+    return isWritten;
+  }
+
+  #timeAfter(time: number): number {
+    return Math.max(time, Math.ceil(this.#parts.source.replica().time));
+  }
+
+  async #append(content: Partial<Entry>, snapshot?: ArchivedSnapshot): Promise<boolean> {
+    const { log, part, source, signal } = this.#parts;
+    const [feeds, onWritten] = this.#parts.feeds.take(log.feeds, snapshot !== undefined);
+    const epochs = [...source.replica().state.epochProofs];
+    const [entry, bytes] = signEntry(
+      {
+        number: log.number + 1,
+        previous: log.hash,
+        author: source.identity.id,
+        writtenAt: this.#timeAfter(content.time ?? log.time),
+        seq: log.seq,
+        time: log.time,
+        batches: [],
+        blocks: [],
+        snapshot: [],
+        feeds,
+        ...content,
+        // A restore may begin with a snapshot's entry.
+        proofs: [...epochs.slice(snapshot === undefined ? this.#provedEpochs : 0), ...(content.proofs ?? [])],
+      },
+      source.group,
+      source.identity,
+    );
+    if (!(await part.store.create(entryKey(entry.number), bytes, signal))) return false;
+    signal.throwIfAborted();
+    log.apply(entry, snapshot);
+    onWritten();
+    this.#provedEpochs = epochs.length;
+    return true;
+  }
+}
+
+const sizeOf = (batches: readonly Decided[]): number => batches.reduce((sum, { bytes }) => sum + bytes.length, 0);
