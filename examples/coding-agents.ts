@@ -78,8 +78,8 @@ async function lead(edits: number): Promise<void> {
       });
     }
   });
-  for (const agent of agents) if (agent.connected) agent.send('end');
-  await Promise.all(agents.map((agent) => agent.exitCode ?? agent.signalCode ?? once(agent, 'exit')));
+  for (const agent of agents) if (!agent.killed) agent.send('end');
+  await Promise.all(agents.map((agent) => agent.signalCode ?? once(agent, 'close')));
 
   const texts = await Promise.all(files.map((file) => readFile(join(cwd, file), 'utf8')));
   const lines = texts.join('').split('\n').length - 1;

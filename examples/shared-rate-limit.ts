@@ -2,7 +2,7 @@
 // lends what it does not need. The example prints live counts.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createMesh } from 'quorate';
 
@@ -36,6 +36,7 @@ if (eager !== undefined) {
   process.send?.('ready');
   const [until] = (await once(process, 'message')) as [number];
   await ask(Number(eager), until, (admitted) => void process.send?.(admitted));
+  process.send?.('done');
   await once(process, 'disconnect');
 } else {
   // The last process asks for little, and lends the rest of its share to the others.
@@ -47,17 +48,20 @@ if (eager !== undefined) {
   await Promise.all(children.map((child) => once(child, 'message')));
   while (mesh.membership.members().filter(({ state }) => state === 'alive').length < demands.length) await pause(10);
   const until = Date.now() + seconds * 1_000;
-  for (const [at, child] of children.entries()) {
-    child.on('message', (admitted) => void counts[at + 1]?.push(admitted as number));
+  const reporting = children.map(async (child, at) => {
     child.send(until);
-  }
+    for await (const [message] of on(child, 'message')) {
+      if (message === 'done') return;
+      counts[at + 1]?.push(message);
+    }
+  });
   console.log(`asked for per second: ${demands.join(' ')}`);
   await ask(demands[0] as number, until, (admitted) => {
     counts[0]?.push(admitted);
     const latest = counts.map((list) => (list.at(-1) ?? 0) * 4);
     console.log(`allowed per second:   ${latest.map((count) => String(count).padStart(3)).join(' ')}`);
   });
-  await pause(100);
+  await Promise.all(reporting);
   const total = counts.flat().reduce((sum, count) => sum + count, 0);
   console.log(`allowed in ${seconds} seconds, all together: ${total} (limit ${seconds * 1_000} and a burst of 20)`);
   assert.ok(total <= seconds * 1_000 * 1.05 + 20, 'never over the limit');

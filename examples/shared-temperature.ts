@@ -1,7 +1,7 @@
 // One temperature for a fleet. Every agent with the capability "llm" is notified of each change, wherever it runs,
 // including agents that register later.
 import { fork } from 'node:child_process';
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { createMesh, type VariableNotice } from 'quorate';
 
 const bootstrap = process.argv.slice(2);
@@ -23,18 +23,19 @@ if (bootstrap.length > 0) {
     variableChanged: ({ variable, value }: VariableNotice<number>) => void process.send?.({ variable, value }),
   };
   await mesh.registry.register(`llm-${process.pid}`, llm, { capabilities: ['llm'] });
-  await once(process, 'disconnect');
+  if (process.connected) await once(process, 'disconnect');
 } else {
   const workers = [1, 2, 3].map(() => fork(import.meta.filename, [...mesh.status().addresses]));
   const notices = workers.map(async (worker) => {
-    for (;;) {
-      const [{ variable, value }] = (await once(worker, 'message')) as [{ variable: string; value: number }];
+    for await (const [{ variable, value }] of on(worker, 'message', { close: ['disconnect'] })) {
       if (value === 0.25) return `${variable} is ${value}`;
     }
+    throw new Error('A worker has ended before it was notified.');
   });
   await temperature.set(0.25);
   console.log(`here at once: ${temperature.value}`);
   for (const notice of await Promise.all(notices)) console.log(`an agent was notified: ${notice}`);
+  for await (const { type } of mesh.registry.watch({ capabilities: 'llm' })) if (type === 'up') break;
   console.log(await mesh.call({ capabilities: 'llm' }, 'Once upon a time', { method: 'complete' }));
   console.log(temperature.explain().summary);
   for (const worker of workers) worker.disconnect();

@@ -8,6 +8,7 @@ import { createMesh, TokenGuard } from 'quorate';
 const isWorker = process.send !== undefined;
 const over = new AbortController();
 process.once('disconnect', () => over.abort()); // The parent process has exited.
+if (isWorker && !process.connected) over.abort(); // It did so while this file was loading.
 await using mesh = await createMesh({ mode: 'cluster', mesh: 'example-pool' });
 const orders = mesh.coordination.tasks<{ amount: number }>('orders');
 

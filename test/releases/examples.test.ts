@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { execArgv } from '../programs.ts';
+import { racesOfAll, racesOfLater } from './example-races.ts';
 import { type Release, releases } from './releases.ts';
 import { type Edit, edit, root, sourcesOf } from './sources.ts';
 
@@ -33,8 +34,8 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
     // A process that waits for a core cannot use its share: its burst lasts for 16 ms.
     ['shared-rate-limit.ts', 'total >= seconds * 1_000 * 0.7', 'counts.every((list) => list.some(Boolean))'],
   ],
-  bfe389bf: inBoth,
-  '40d65591': [],
+  bfe389bf: [...inBoth, ...racesOfLater],
+  '40d65591': racesOfLater,
 };
 
 /** Returns the text of an example, and of the files that it names. */
@@ -54,9 +55,9 @@ describe.each(releases.toReversed())('%s', (release) => {
   afterAll(() => sources[Symbol.dispose]());
   const project = join(sources.folder, 'examples');
   const examples = globSync('*.ts', { cwd: project }).sort();
+  for (const one of [...racesOfAll, ...forAnySpeed[release]]) edit(project, one);
   const toRun = examples.filter((example) => !covered.has(wholeText(join(project, example))));
   for (const example of toRun) covered.add(wholeText(join(project, example)));
-  for (const one of forAnySpeed[release]) edit(project, one);
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules/quorate'), 'junction');
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
