@@ -1,10 +1,10 @@
 /** The parent's end of `victim-process.ts`. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
+import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';
 
 interface Report {
@@ -28,7 +28,7 @@ export class Victim {
 
   static async start(options: MeshOptions): Promise<Victim> {
     const child = fork(join(import.meta.dirname, 'victim-process.ts'), [JSON.stringify(options)], { execArgv });
-    const [hello] = (await once(child, 'message')) as [{ id: NodeId; address: string }];
+    const hello = await nextMessage<{ id: NodeId; address: string }>(child);
     return new Victim(child, hello);
   }
 
@@ -40,7 +40,7 @@ export class Victim {
   async report(): Promise<Report> {
     expect(this.#child.exitCode).toBeNull();
     this.#child.send('report');
-    const [answer] = (await once(this.#child, 'message')) as [Report];
+    const answer = await nextMessage<Report>(this.#child);
     expect(answer.errors).toEqual([]);
     return answer;
   }

@@ -1,5 +1,6 @@
 /** A node in a process of its own, on a host of its own: registers, unregisters and posts what it is told, and says what it knows. */
 
+import { setImmediate } from 'node:timers/promises';
 import type { MeshOptions } from 'quorate';
 import { createMesh } from 'quorate';
 
@@ -46,9 +47,12 @@ process.on('message', async ({ change = 0, post = 0, release, stop }: Question) 
   for (const until = changes + change; changes < until; changes += 2) {
     const agent = await mesh.registry.register(`${mesh.id}-${changes}`, silent);
     if (changes % 100 !== 0) await agent.unregister();
+    else await setImmediate(); // Otherwise the node answers nobody until the loop ends.
   }
   for (let number = 0; number < post; number++) await mesh.outbox.cast('office', number);
-  const kept = (await Array.fromAsync(mesh.outbox.list())).filter(({ state }) => state === 'kept').length;
+  // Only the device posts. The list of another node needs the office to answer in time, while that is kept busy.
+  const posted = options.mode === 'hybrid' ? await Array.fromAsync(mesh.outbox.list()) : [];
+  const kept = posted.filter(({ state }) => state === 'kept').length;
   process.send?.({ agents: mesh.registry.count(), heard, kept } satisfies Report);
 });
 process.on('disconnect', () => process.exit());

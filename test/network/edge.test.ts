@@ -4,8 +4,10 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { MeshOptions } from '../../src/node/options.ts';
+import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';
 import type { Question, Report } from './edge-worker.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
@@ -16,12 +18,12 @@ const worker = join(import.meta.dirname, 'edge-worker.ts');
 /** Asks a worker something and returns its answer. */
 async function ask(child: ChildProcess, question: Question = {}): Promise<Report> {
   child.send(question);
-  const [report] = await once(child, 'message');
-  return report as Report;
+  return nextMessage(child);
 }
 
+/** Unlike `expect.poll`, this fails at the first error, such as that of a worker that has ended. */
 async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo()));
+  while (!(await isSo())) await pause(20);
 }
 
 interface Edge {
@@ -49,7 +51,7 @@ async function onHosts(count: number, run: (edge: Edge) => Promise<void>): Promi
     const args = [...rest, process.execPath, ...execArgv, worker, JSON.stringify(given)];
     const child = spawn(command, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
     children[host] = child;
-    const [{ address }] = await once(child, 'message');
+    const { address } = await nextMessage<{ address: string }>(child);
     return address;
   };
   try {
@@ -70,7 +72,7 @@ it.skipIf(reason !== undefined)(
       await start(2, { mode: 'hybrid', zone: 'shop', bootstrap: [first] });
       const [office, other, edge] = children as [ChildProcess, ChildProcess, ChildProcess];
       const all = [office, other, edge];
-      await until(async () => (await ask(edge)).agents === 1);
+      for (const child of all) await until(async () => (await ask(child)).agents === 1);
       await hosts.cut([2], [0, 1]);
       await Promise.all([
         ask(office, { change: 5_000 }),

@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 
@@ -13,12 +14,11 @@ const worker = join(import.meta.dirname, 'mdns-worker.ts');
 
 async function ask(child: ChildProcess): Promise<{ agents: number; group: string | undefined; rivals: number }> {
   child.send('?');
-  return (await once(child, 'message'))[0];
+  return nextMessage(child);
 }
 
 it.skipIf(reason !== undefined)(
   'hosts that start together or later form one mesh with one group of validators',
-  { timeout: 120_000 },
   async () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-mdns-'));
     const hosts = await Hosts.create(4);
@@ -36,13 +36,15 @@ it.skipIf(reason !== undefined)(
         env: { ...process.env, QUORATE_STATE_DIR: join(folder, `${host}`) },
         stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
       });
-      await once(child, 'message');
+      await nextMessage(child);
       return child;
     };
     const [a, b, other] = await Promise.all([start(0, 'lan'), start(1, 'lan'), start(2, 'other')]);
     const nodes = [a, b, await start(3, 'lan')];
     const agreed = { agents: 3, group: expect.any(String), rivals: 0 };
-    await expect.poll(() => Promise.all(nodes.map(ask)), { timeout: 60_000 }).toEqual([agreed, agreed, agreed]);
+    const agreeing = expect.poll(() => Promise.all(nodes.map(ask))).toEqual([agreed, agreed, agreed]);
+    const ends = nodes.map((node) => once(node, 'exit').then(([code]) => expect.fail(`A node ended with ${code}.`)));
+    await Promise.race([agreeing, ...ends]);
     expect(new Set((await Promise.all(nodes.map(ask))).map(({ group }) => group)).size).toBe(1);
     expect(await ask(other)).toEqual({ ...agreed, agents: 1 });
   },

@@ -7,6 +7,7 @@ import { a2aHandler, a2aTask, reply } from '../../src/a2a.ts';
 import { type CallContext, createMesh } from '../../src/index.ts';
 import { clientOf, outcomeOf, resultsOf, stateOf, token, View } from '../integrations/a2a/served.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';
 
 async function cluster(purpose: string) {
@@ -17,7 +18,7 @@ async function cluster(purpose: string) {
   const start = async () => {
     const child = fork(join(import.meta.dirname, 'a2a-worker.ts'), [name, ...mesh.status().addresses], { execArgv });
     onTestFinished(() => void child.kill('SIGKILL'));
-    const [address] = await once(child, 'message');
+    const address = await nextMessage<string>(child);
     return { child, to: (agent: string, binding?: string) => clientOf(`${address}/agents/${agent}/`, binding) };
   };
   return { mesh, start };

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { buildPackageIn } from '../../scripts/build.ts';
+import { withoutSlowness } from '../slowness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-runtimes-'));
 const fetched = join(folder, 'runtimes');
@@ -69,10 +70,13 @@ function machine() {
     const env = { ...process.env, ...quiet, QUORATE_STATE_DIR: state };
     const child = spawn(program, [...args, file], { cwd: folder, env });
     onTestFinished(() => void child.kill('SIGKILL'));
-    let printed = '';
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (printed += chunk));
+    let [printed, logged] = ['', ''];
+    child.stdout.on('data', (chunk) => (printed += chunk));
+    child.stderr.on('data', (chunk) => (logged += chunk));
     // Resolves only if the program ends by itself.
-    const ended = once(child, 'close').then(([code]) => (code === 0 ? printed : `exit ${code}: ${printed}`));
+    const ended = once(child, 'close').then(([code]) =>
+      code === 0 ? printed + withoutSlowness(logged) : `exit ${code}: ${printed}${logged}`,
+    );
     return { child, ended };
   };
 }

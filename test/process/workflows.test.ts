@@ -1,10 +1,10 @@
 /** A run of a workflow whose owner is killed three times, always after an effect of which the validators have not heard yet. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { createMesh } from '../../src/node/mesh.ts';
 import { TokenGuard } from '../../src/protocols/coordination/primitives/grants/token-guard.ts';
+import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';
 import type { Effect } from './workflow-worker.ts';
 
@@ -36,7 +36,7 @@ it('has the effect of each step once, and a history that names who was lost', as
     const worker = fork(join(import.meta.dirname, 'workflow-worker.ts'), [name, ...mesh.status().addresses], {
       execArgv,
     });
-    const [node] = (await once(worker, 'message')) as [string];
+    const node = await nextMessage<string>(worker);
     workers.set(worker, node);
   };
   await Promise.all([...killsAt.map(start), start()]);
