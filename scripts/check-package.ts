@@ -25,6 +25,7 @@ import { buildSync } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
+import { withoutSlowness } from '../test/slowness.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -120,7 +121,7 @@ step('`npm ls` shows the packages, as does the lock file that `npm audit` reads,
 function expectOutput(expected: string | undefined, args: readonly string[], home = folder): void {
   const how = { cwd: home, env: { ...env, QUORATE_STATE_DIR: join(home, 'state') }, timeout: 120_000 };
   const { status, stdout, stderr } = spawnSync('node', args, { ...how, encoding: 'utf8' });
-  if (status !== 0 || stderr !== '' || stdout !== (expected ?? stdout))
+  if (status !== 0 || withoutSlowness(stderr) !== '' || stdout !== (expected ?? stdout))
     throw new Error(`It ended with ${status}, and printed: ${stdout}${stderr}`);
 }
 const withMesh = (body: string): string[] => [
@@ -283,7 +284,8 @@ function runMember(node: string, file: string): void {
     env,
     encoding: 'utf8',
   });
-  if (stdout.trim() !== manifest.version || stderr !== '') throw new Error(`${file} printed: ${stdout}${stderr}`);
+  if (stdout.trim() !== manifest.version || withoutSlowness(stderr) !== '')
+    throw new Error(`${file} printed: ${stdout}${stderr}`);
 }
 writeFileSync(join(folder, 'member.mjs'), member);
 
@@ -401,11 +403,14 @@ step('with the frameworks, these entry points can be imported and required, and 
 });
 
 const repository = join(folder, 'quorate.git');
+function commitFrom(tree: string, path: string): void {
+  const git = ['--git-dir', repository, '--work-tree', tree, '-c', 'user.name=check', '-c', 'user.email=check@invalid'];
+  run('git', [...git, 'add', path], tree);
+  run('git', [...git, 'commit', '--quiet', '--no-verify', '--no-gpg-sign', '--message', `Add ${path}`], tree);
+}
 step('the working tree is committed to a repository of its own', () => {
-  const git = ['--git-dir', repository, '--work-tree', root, '-c', 'user.name=check', '-c', 'user.email=check@invalid'];
   run('git', ['init', '--quiet', '--bare', repository]);
-  run('git', [...git, 'add', '--all']);
-  run('git', [...git, 'commit', '--quiet', '--no-verify', '--no-gpg-sign', '--message', 'The working tree']);
+  commitFrom(root, '.');
 });
 
 /** Installs from git, on a machine that has this `node` and none of the project's tools. Returns the new folder. */
@@ -443,6 +448,15 @@ step('installs from git with the files of the tarball, and import, command and t
   writeFileSync(join(home, 'use.mjs'), imports);
   run('node', ['use.mjs'], home);
   runReadme(home);
+});
+
+// The step above has installed all tools, which takes minutes. The next one is about where npm puts the package.
+step('the tools that the build does not need are removed from that repository', () => {
+  const { esbuild, node, preact, typescript, '@types/node': types } = manifest.devDependencies;
+  const devDependencies = { esbuild, node, preact, typescript, '@types/node': types };
+  const tree = mkdtempSync(join(folder, 'tree-'));
+  writeFileSync(join(tree, 'package.json'), JSON.stringify({ ...manifest, devDependencies }));
+  commitFrom(tree, 'package.json');
 });
 
 step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld}`}`, () => {

@@ -1,4 +1,5 @@
 /** A node of any version, which runs the functions that its parent names (`remote-node.ts`). */
+import { flushCompileCache } from 'node:module';
 import { contentSteps, defineLedger } from './contents.ts';
 import { holdingSteps } from './holdings.ts';
 import { workloadSteps } from './workload.ts';
@@ -33,7 +34,10 @@ process.on('message', ({ id, name, argument }: { id: number; name: string; argum
     (error) => process.send?.({ id, error: { message: error.stack, code: error.code } }),
   );
 });
-// A failed start is reported to whoever calls.
-starting.catch(() => undefined);
+// Node.js would write the cache at exit, but these processes are killed. A failed start is reported to whoever calls.
+starting.then(
+  () => flushCompileCache(),
+  () => undefined,
+);
 process.on('disconnect', () => process.exit());
 process.send?.({ id: 0 });

@@ -1,9 +1,10 @@
 /** The released commits, built from the history of this repository. Tests run them beside today's code. */
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { type Edit, edit } from './sources.ts';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
 export const releases = ['d54ad5b0', 'bfe389bf', '40d65591'] as const;
@@ -17,9 +18,42 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<voi
   await promisify(execFile)(command, args, { cwd, env: { ...process.env, PATH }, maxBuffer: 2 ** 26 });
 }
 
+interface Shortcuts {
+  /** Matches the `devDependencies` that the build needs. Installing the others would take most of the time. */
+  readonly needs: RegExp;
+  /** Leaves out the type check and the declarations, which no test reads. */
+  readonly withoutTypes: Edit;
+}
+const shortcuts: Readonly<Record<Release, Shortcuts>> = {
+  d54ad5b0: {
+    needs: /^(typescript|@types\/node)$/,
+    withoutTypes: ['tsconfig.build.json', '"declaration": true,\n    "declarationMap": true', '"noCheck": true'],
+  },
+  bfe389bf: {
+    // It bundles its libraries, so it needs all but the tools.
+    needs: /^(?!@arethetypeswrong|@biomejs|@types|dependency-cruiser|knip|node$|playwright|publint|typescript|vitest)/,
+    withoutTypes: ['scripts/build.ts', "execFileSync('tsc'", '// '],
+  },
+  '40d65591': { needs: /^(esbuild|preact)$/, withoutTypes: ['scripts/build.ts', "execSync('tsc", '// '] },
+};
+
+async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {
+  const file = join(checkout, 'package.json');
+  const released = readFileSync(file, 'utf8');
+  const { devDependencies, workspaces, overrides, ...manifest } = JSON.parse(released);
+  const needed = Object.fromEntries(Object.entries(devDependencies).filter(([name]) => needs.test(name)));
+  writeFileSync(file, JSON.stringify({ ...manifest, devDependencies: needed }));
+  edit(checkout, withoutTypes);
+  const quickly = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
+  await run(checkout, 'npm', 'ci', ...quickly);
+  await run(checkout, 'npm', 'run', 'build');
+  await run(checkout, 'npm', 'prune', '--omit=dev', ...quickly);
+  writeFileSync(file, released);
+}
+
 /**
  * Returns the folder of the package as `commit` built it: `package.json`, `dist`, and its dependencies in the versions
- * of its lock file. The first call installs them, which takes a minute or two. Later calls use a cache.
+ * of its lock file. The first call installs them, and later calls use a cache. `dist` has no declarations.
  */
 export async function releasedPackage(commit: Release): Promise<string> {
   const folder = join(cache, commit);
@@ -34,10 +68,7 @@ export async function releasedPackage(commit: Release): Promise<string> {
       throw new Error(`The released commit ${commit} is not in the history of ${root}. ${advice}`, { cause });
     });
     await run(checkout, 'tar', '-xf', 'commit.tar');
-    const quickly = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
-    await run(checkout, 'npm', 'ci', ...quickly);
-    await run(checkout, 'npm', 'run', 'build');
-    await run(checkout, 'npm', 'prune', '--omit=dev', ...quickly);
+    await build(checkout, shortcuts[commit]);
     for (const name of ['package.json', 'dist', 'node_modules']) {
       cpSync(join(checkout, name), join(built, name), { recursive: true, verbatimSymlinks: true });
     }
