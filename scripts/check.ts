@@ -99,7 +99,7 @@ const slow: readonly Check[] = [
   },
   {
     name: 'slow-tests',
-    what: 'vitest: real processes, connections and attackers, and all seeds of the simulations',
+    what: 'vitest: real processes, connections and attackers, and the simulations',
     command: ['vitest', 'run'],
     tier: 'slow',
     isLive: true,

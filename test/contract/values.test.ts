@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createMesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
-import { seeds } from '../simulation/seeds.ts';
+import { costly, seeds } from '../simulation/seeds.ts';
 import { Answer, usersValue } from '../values.ts';
 
 /** `here` sends and reads, and `there` does the work. */
@@ -129,7 +129,7 @@ const json = (value: unknown) =>
 const nested = (levels: number): unknown => (levels === 0 ? 1n : [nested(levels - 1)]);
 
 describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
-  it.each(seeds(5))('values arrive as they were sent (seed %i)', { timeout: 120_000 }, async (seed) => {
+  it.each(seeds(costly(5)))('values arrive as they were sent (seed %i)', { timeout: 120_000 }, async (seed) => {
     const { along } = await pathsIn(mode);
     const odd = [
       { zebra: 1, a: { yy: -0, x: Number.NaN, gone: undefined }, 10: 'ten', 2: new Map([[2, 0]]).set(1, 0) },

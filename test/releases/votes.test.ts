@@ -8,7 +8,7 @@ import { MemoryProposals } from '../../src/migrate/format-6/proposals.ts';
 import { CoordinationMachine } from '../../src/protocols/coordination/machine/machine.ts';
 import { outcomeOf, type Step, traffic, verify } from '../migrate/format-6/vote-traffic.ts';
 import { node, openCommand } from '../protocols/coordination/primitives/proposals/table.ts';
-import { seeds } from '../simulation/seeds.ts';
+import { costly, seeds } from '../simulation/seeds.ts';
 import { sourcesOf } from './sources.ts';
 
 const sources = sourcesOf('40d65591', 'src', 'package.json');
@@ -55,7 +55,7 @@ const rare = [
   ...['below-minimum', 'forgotten', 'absent', 'not-a-validator', 'future-generation'],
 ];
 
-test.each(seeds(3))('the same answers, events, work and snapshots (seed %i)', (seed) => {
+test.each(seeds(costly(3)))('the same answers, events, work and snapshots (seed %i)', (seed) => {
   const missed = new Set(rare);
   for (const maxBytes of [undefined, 2_500, 5_000]) {
     const pair = new Pair(maxBytes);

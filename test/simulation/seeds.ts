@@ -21,3 +21,10 @@ export const size = (small: number, full: number): number =>
 
 /** How many cases a costly property test tries: a fifth of `usually` in `npm test`. */
 export const runs = (usually: number): number => (isQuick ? Math.ceil(usually / 5) : usually);
+
+/**
+ * Marks a number of seeds or cases that takes long: `seeds(costly(20))`. The slow tier tries a third, so that continuous
+ * integration ends in time. Vitest alone tries all, and so does that tier with `QUORATE_ALL_SEEDS=1`.
+ */
+export const costly = (usually: number): number =>
+  tier === 'slow' && process.env['QUORATE_ALL_SEEDS'] !== '1' ? Math.ceil(usually / 3) : usually;

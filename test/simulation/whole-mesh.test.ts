@@ -8,7 +8,7 @@ import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
 import type { Lock } from '../../src/protocols/coordination/primitives/grants/grants.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
-import { seeds } from './seeds.ts';
+import { costly, seeds } from './seeds.ts';
 
 const nodeCount = 4;
 const pick = <T>(rng: Rng, list: readonly T[]): T => list[rng.below(list.length)] as T;
@@ -94,7 +94,7 @@ class Application {
   }
 }
 
-test.each(seeds(5))('seed %i', async (seed) => {
+test.each(seeds(costly(5)))('seed %i', async (seed) => {
   const rng = seededRng(seed);
   await using mesh = await simulateMesh({ nodes: nodeCount, seed, latency: { minMs: 0.2, maxMs: 20 }, loss: 0.01 });
   const application = new Application(mesh, rng);

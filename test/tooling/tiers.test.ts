@@ -42,6 +42,16 @@ describe('the tiers', () => {
     const printed = execFileSync(process.execPath, ['-p', program, file], { env, encoding: 'utf8' });
     expect(JSON.parse(printed)).toEqual([ofFour, ofOne]);
   });
+
+  it.each([
+    [{ QUORATE_TIER: 'slow' }, '1,2,77'],
+    [{ QUORATE_TIER: 'slow', QUORATE_ALL_SEEDS: '1' }, '1,2,3,4,77'],
+    [{}, '1,2,3,4,77'],
+  ])('try fewer of the costly seeds, and all known ones: %o', (env, expected) => {
+    const file = join(root, 'test/simulation', 'seeds.ts');
+    const program = 'const { costly, seeds } = require(process.argv[1]); seeds(costly(4), [77]).join()';
+    expect(execFileSync(process.execPath, ['-p', program, file], { env, encoding: 'utf8' }).trim()).toBe(expected);
+  });
 });
 
 describe('the tests of a change', () => {

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
 import { type AgentRecord, claimsBefore } from '../../../src/crdt/registry/record.ts';
 import { type Claim, RegistryView, type ViewChange } from '../../../src/crdt/registry/view.ts';
-import { runs } from '../../simulation/seeds.ts';
+import { costly, runs } from '../../simulation/seeds.ts';
 import { agentId, agentIds, author, authors, criteria, record } from './arbitraries.ts';
 
 const rethrow = (error: unknown): never => {
@@ -94,7 +94,7 @@ describe('RegistryView', () => {
             expect(view.claimCount(who)).toBe(model.claims().filter(({ node }) => node === who).length);
         },
       ),
-      { numRuns: runs(300) },
+      { numRuns: runs(costly(300)) },
     );
   });
 
@@ -117,7 +117,7 @@ describe('RegistryView', () => {
         for (const who of gone) together.hide(who);
         for (const view of views) expect(view.select([])).toEqual(together.select([]));
       }),
-      { numRuns: runs(300) },
+      { numRuns: runs(costly(300)) },
     );
   });
 
@@ -143,7 +143,7 @@ describe('RegistryView', () => {
         for (const one of actions) perform(view, one);
         expect([...told.values()].sort((a, b) => (a.id < b.id ? -1 : 1))).toEqual(view.select([]));
       }),
-      { numRuns: runs(300) },
+      { numRuns: runs(costly(300)) },
     );
   });
 

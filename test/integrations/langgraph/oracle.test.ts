@@ -13,7 +13,7 @@ import fc from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
 import { MeshSaver } from '../../../src/langgraph.ts';
-import { runs } from '../../simulation/seeds.ts';
+import { costly, runs } from '../../simulation/seeds.ts';
 import { text } from './graphs.ts';
 
 const mesh = await createMesh({ mode: 'local' });
@@ -90,7 +90,7 @@ it('stores and lists as MemorySaver does', async () => {
       }
     }
   });
-  await fc.assert(property, { seed: 1, numRuns: runs(25), endOnFailure: true });
+  await fc.assert(property, { seed: 1, numRuns: runs(costly(25)), endOnFailure: true });
 });
 
 /** Has a delta channel, a default, a large value that seldom changes, sends, interrupts, and both kinds of subgraph. */

@@ -16,7 +16,7 @@ import { describe, expect, it, vi } from 'vitest';
 import * as z from 'zod';
 import type { Flow, WorkflowRun } from '../../../src/index.ts';
 import { durable, MeshSession } from '../../../src/openai-agents.ts';
-import { runs } from '../../simulation/seeds.ts';
+import { costly, runs } from '../../simulation/seeds.ts';
 import { newMesh, replayed } from '../ai-sdk/replayed.ts';
 import { calls, says, scripted, sumsUp, toolOf, user } from './scripted.ts';
 
@@ -119,7 +119,7 @@ it('gives the results, the history and the effects of plain runs in random conve
     expect([result, await session.getItems()]).toEqual([expected, await memory.getItems()]);
     expect(lasting.effects.sort()).toEqual(plain.effects.sort());
   });
-  await fc.assert(property, { numRuns: runs(60), seed: 40 });
+  await fc.assert(property, { numRuns: runs(costly(60)), seed: 40 });
 });
 
 describe('a session that compacts', () => {

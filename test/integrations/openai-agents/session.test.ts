@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest';
 import type { Mesh } from '../../../src/index.ts';
 import { sessionStep } from '../../../src/integrations/openai-agents/session.ts';
 import { MeshSession } from '../../../src/openai-agents.ts';
-import { runs } from '../../simulation/seeds.ts';
+import { costly, runs } from '../../simulation/seeds.ts';
 import { newMesh } from '../ai-sdk/replayed.ts';
 import { user } from './scripted.ts';
 
@@ -89,7 +89,7 @@ it('gives the results of MemorySession on random operations', async () => {
         expect(await ours).toEqual(await theirs);
       }
     }),
-    { numRuns: runs(100), seed: 30 },
+    { numRuns: runs(costly(100)), seed: 30 },
   );
 });
 

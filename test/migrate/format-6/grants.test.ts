@@ -9,7 +9,7 @@ import {
 } from '../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { GrantReducer } from '../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { outcomeOf, traffic } from '../../protocols/coordination/primitives/grants/traffic.ts';
-import { seeds } from '../../simulation/seeds.ts';
+import { costly, seeds } from '../../simulation/seeds.ts';
 
 class Converting extends CoordinationMachine {
   constructor() {
@@ -23,7 +23,7 @@ class Converting extends CoordinationMachine {
 }
 
 // Each run ends within two minutes. After those, only queries differ: they may find an ending for longer in rows.
-test.each(seeds(12))('rows answer as memory does, wherever the state is converted (seed %i)', (seed) => {
+test.each(seeds(costly(12)))('rows answer as memory does, wherever the state is converted (seed %i)', (seed) => {
   const length = 300;
   const memory = new Converting();
   const converted = new Map([0, 1, 2, 3].map((n) => [(n * length) / 4 + (n && seed % 75), new Converting()]));

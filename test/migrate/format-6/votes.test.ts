@@ -5,7 +5,7 @@ import { converters } from '../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { BarrierReducer } from '../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { ProposalsReducer } from '../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { seeds } from '../../simulation/seeds.ts';
+import { costly, seeds } from '../../simulation/seeds.ts';
 import { outcomeOf, traffic, verify } from './vote-traffic.ts';
 
 class Converting extends CoordinationMachine {
@@ -18,7 +18,7 @@ class Converting extends CoordinationMachine {
   }
 }
 
-test.each(seeds(10))('rows answer as memory does, wherever the state is converted (seed %i)', (seed) => {
+test.each(seeds(costly(10)))('rows answer as memory does, wherever the state is converted (seed %i)', (seed) => {
   const length = 1_000;
   const memory = new Converting();
   const converted = new Map([0, 1, 2, 3].map((n) => [(n * length) / 4 + (n && (seed * 37) % 250), new Converting()]));

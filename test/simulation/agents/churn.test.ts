@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds, size } from '../seeds.ts';
+import { costly, seeds, size } from '../seeds.ts';
 
 const host = (node: Mesh) =>
   node.agents.define('counter', ({ state = 0, save }: AgentContext<number>) => {
@@ -44,7 +44,7 @@ async function runsOnceEverywhere(mesh: SimulatedMesh, agents: number): Promise<
   expect(here.reduce((sum, count) => sum + count, 0)).toBe(agents);
 }
 
-describe.each(seeds(2))('seed %i', (seed) => {
+describe.each(seeds(costly(2)))('seed %i', (seed) => {
   it('100 agents on ten nodes, one of which is killed every 5 s and started again', { tags: ['large'] }, async () => {
     await using mesh = await simulateMesh({ nodes: 10, seed });
     for (const node of mesh.nodes) host(node);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 /** Written by agents, as a database that compares fencing tokens. */
 class Store {
@@ -16,7 +16,7 @@ class Store {
   }
 }
 
-it.each(seeds(3))(
+it.each(seeds(costly(3)))(
   'seed %i: an exclusive agent has one holder of a valid token at a time, whatever fails',
   async (seed) => {
     await using mesh = (await simulateMesh({ nodes: 5, seed })) as SimulatedMesh;

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 interface Instance {
   readonly id: string;
@@ -142,39 +142,42 @@ it('an eventual instance on the larger side does not displace the saves of a str
   expect(await ada.read()).toEqual(['shared', 'strong', 'eventual']);
 });
 
-it.each(seeds(4))('seed %i: no acknowledged save is lost in kills, pauses, partitions and moves', async (seed) => {
-  const { mesh, start, read, instances, define, acknowledged, lost } = await diaries(4, seed);
-  await using _ = mesh;
-  const rng = seededRng(seed);
-  const ids = ['ada', 'bob', 'eve'];
-  for (const id of ids) await start(id);
-  let lines = 0;
-  // Instances that have been replaced go on saving too.
-  const work = async (ms: number) => {
-    for (const until = mesh.now + ms; mesh.now < until; await mesh.advance(rng.below(1_500))) {
-      const instance = instances[Math.max(0, instances.length - 1 - rng.below(6))];
-      void instance?.add(`line ${++lines} `.padEnd(rng.below(30) === 0 ? 20_000 : 0, '.'));
+it.each(seeds(costly(4)))(
+  'seed %i: no acknowledged save is lost in kills, pauses, partitions and moves',
+  async (seed) => {
+    const { mesh, start, read, instances, define, acknowledged, lost } = await diaries(4, seed);
+    await using _ = mesh;
+    const rng = seededRng(seed);
+    const ids = ['ada', 'bob', 'eve'];
+    for (const id of ids) await start(id);
+    let lines = 0;
+    // Instances that have been replaced go on saving too.
+    const work = async (ms: number) => {
+      for (const until = mesh.now + ms; mesh.now < until; await mesh.advance(rng.below(1_500))) {
+        const instance = instances[Math.max(0, instances.length - 1 - rng.below(6))];
+        void instance?.add(`line ${++lines} `.padEnd(rng.below(30) === 0 ? 20_000 : 0, '.'));
+      }
+    };
+    for (let round = 0; round < 6; round++) {
+      const [victim, other] = [rng.below(4), rng.below(4)].map((index) => mesh.nodes[index]) as [Mesh, Mesh];
+      const faultMs = [500, 8_000, 35_000][rng.below(3)] as number;
+      const fault = (seed + round) % 4;
+      for (const instance of instances.slice(-3)) void instance.add(`line ${++lines}`);
+      await mesh.advance(rng.below(10));
+      if (fault === 0) mesh.crash(victim);
+      else if (fault === 1) mesh.pause(victim);
+      else if (fault === 2) mesh.partition([...new Set([victim, other])]);
+      else await victim.agents.move(ids[round % 3] as string).catch(() => undefined);
+      await work(faultMs);
+      if (fault === 0) define(await mesh.restart(victim));
+      else if (fault === 1) mesh.resume(victim);
+      else mesh.heal();
+      await work(5_000);
     }
-  };
-  for (let round = 0; round < 6; round++) {
-    const [victim, other] = [rng.below(4), rng.below(4)].map((index) => mesh.nodes[index]) as [Mesh, Mesh];
-    const faultMs = [500, 8_000, 35_000][rng.below(3)] as number;
-    const fault = (seed + round) % 4;
-    for (const instance of instances.slice(-3)) void instance.add(`line ${++lines}`);
-    await mesh.advance(rng.below(10));
-    if (fault === 0) mesh.crash(victim);
-    else if (fault === 1) mesh.pause(victim);
-    else if (fault === 2) mesh.partition([...new Set([victim, other])]);
-    else await victim.agents.move(ids[round % 3] as string).catch(() => undefined);
-    await work(faultMs);
-    if (fault === 0) define(await mesh.restart(victim));
-    else if (fault === 1) mesh.resume(victim);
-    else mesh.heal();
-    await work(5_000);
-  }
-  await mesh.advance(35_000);
-  for (const id of ids)
-    expect(await read(mesh.nodes[0] as Mesh, id)).toEqual(expect.arrayContaining(acknowledged.get(id) ?? []));
-  expect(lost).toEqual([]);
-  expect([[...acknowledged.values()].flat().length > 20, instances.length > ids.length]).toEqual([true, true]);
-});
+    await mesh.advance(35_000);
+    for (const id of ids)
+      expect(await read(mesh.nodes[0] as Mesh, id)).toEqual(expect.arrayContaining(acknowledged.get(id) ?? []));
+    expect(lost).toEqual([]);
+    expect([[...acknowledged.values()].flat().length > 20, instances.length > ids.length]).toEqual([true, true]);
+  },
+);

@@ -1,10 +1,10 @@
 /** Behaviours 29 and 30 over many nodes, many seeds, and whatever liars say. */
 import { describe, expect, test } from 'vitest';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 import { BreakerWorld } from './breaker-world.ts';
 
 const everySeed = async (run: (seed: number) => Promise<void>): Promise<void> => {
-  for (const seed of seeds(10)) {
+  for (const seed of seeds(costly(10))) {
     try {
       await run(seed);
     } catch (error) {

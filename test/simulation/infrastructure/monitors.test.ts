@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Clock } from '../../../src/base/runtime/clock.ts';
 import { type MonitorNode, MonitorWorld } from '../../protocols/infrastructure/monitor/monitor-nodes.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 const options = {
   id: 'response-time',
@@ -62,7 +62,7 @@ function expectAgreement(nodes: readonly MonitorNode[]): void {
   for (const state of states) expect(state).toEqual(states[0]);
 }
 
-describe.each(seeds(5))('seed %i', (seed) => {
+describe.each(seeds(costly(5)))('seed %i', (seed) => {
   test('an incident is raised once for all, told once to each agent, and cleared once', async () => {
     const world = new MonitorWorld({ seed });
     const nodes = world.joinMany(10, options);

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { pause } from '../../../src/base/runtime/clock.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 import { MembersWorld } from './members-world.ts';
 
 let mesh: MembersWorld;
@@ -9,7 +9,7 @@ afterEach(async () => {
   expect(mesh.errors, `seed ${mesh.world.seed}`).toEqual([]);
 });
 
-describe.each(seeds(3))('seed %i', (seed) => {
+describe.each(seeds(costly(3)))('seed %i', (seed) => {
   test.each([2, 3, 5, 20])('kill -9 of one of %i is known to all within a second', async (count) => {
     mesh = new MembersWorld({ seed });
     const nodes = await mesh.formed(count);

@@ -10,7 +10,7 @@ import {
 } from '../../../src/p2p/detector/frames.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 import { accusationValue, accuseKey, selfKey, selfValue } from '../../../src/protocols/membership/entries.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 import { MembersWorld, MemoryFeeds, type TestNode } from './members-world.ts';
 
 let mesh: MembersWorld;
@@ -93,7 +93,7 @@ async function shield(nodes: readonly TestNode[]): Promise<{ accuse(accused: Nod
   };
 }
 
-describe.each(seeds(3))('seed %i', (seed) => {
+describe.each(seeds(costly(3)))('seed %i', (seed) => {
   test.each([3, 4, 9])(
     'a member that vouches for a hanging one of %i, and accuses all others, does not save it',
     async (count) => {

@@ -21,7 +21,7 @@ import { OrderedTasks } from '../../../src/protocols/coordination/primitives/tas
 import { reducers } from '../../agents/schedules/rig.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 import { ManualClock, SharedOrder, toolsOver } from '../../protocols/coordination/local-tools.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
@@ -213,7 +213,7 @@ class World {
   }
 }
 
-test.each(seeds(2))(
+test.each(seeds(costly(2)))(
   'in a year with kills and partitions, each tick fires once: seed %i',
   { timeout: 300_000 },
   async (seed) => {

@@ -4,7 +4,7 @@ import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { isQuorateError, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
-import { seeds, size } from '../seeds.ts';
+import { costly, seeds, size } from '../seeds.ts';
 import { faultsOfAnswer, faultsOfTopic, type History, type Seen } from './checker.ts';
 
 type Item = NonNullable<Seen['value']>;
@@ -91,7 +91,7 @@ async function simulate(seed: number) {
   return { histories, consumed, unexpected };
 }
 
-test.each(seeds(3))('readers miss and repeat nothing: seed %i', { timeout: 600_000 }, async (seed) => {
+test.each(seeds(costly(3)))('readers miss and repeat nothing: seed %i', { timeout: 600_000 }, async (seed) => {
   const { histories, consumed, unexpected } = await simulate(seed);
   const [answer, topic] = histories;
   expect([...unexpected, ...faultsOfAnswer(answer), ...faultsOfTopic(topic, consumed)]).toEqual([]);

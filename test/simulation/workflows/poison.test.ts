@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { pause, seededRng } from '../../../src/base/runtime/clock.ts';
 import { type Code, Scene } from '../../agents/workflows/scene.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 interface Tools {
   /** Ends the process, at once or after a while. */
@@ -125,7 +125,7 @@ it.each(Object.keys(poisons))('a run that ends its process %s fails, and no othe
   for (const isSlow of [false, true]) await simulate(1, [place], isSlow);
 });
 
-it.each(seeds(10))('so do several at once: seed %i', (seed) => {
+it.each(seeds(costly(10)))('so do several at once: seed %i', (seed) => {
   const rng = seededRng(1_000 + seed);
   const places = Object.keys(poisons).map((place) => [rng.float(), place] as const);
   return simulate(

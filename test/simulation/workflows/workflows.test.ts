@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Flow, Mesh, WorkflowRun } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { seeds } from '../seeds.ts';
+import { costly, seeds } from '../seeds.ts';
 
 const numbers = (count: number): number[] => [...Array(count).keys()];
 
@@ -34,7 +34,7 @@ const ownerOf = async (mesh: SimulatedMesh, run: WorkflowRun): Promise<Mesh | un
   return mesh.nodes.find(({ id }) => id === node);
 };
 
-describe.each(seeds(2))('seed %i', (seed) => {
+describe.each(seeds(costly(2)))('seed %i', (seed) => {
   it('200 steps whose owner is killed three times', async () => {
     await using mesh = await simulateMesh({ nodes: 7, seed });
     const sink = new Sink();

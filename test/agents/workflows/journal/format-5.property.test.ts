@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import type { Value } from '../../../../src/base/value.ts';
 import * as former from '../../../../src/migrate/format-5/journal/commands.ts';
-import { runs } from '../../../simulation/seeds.ts';
+import { costly, runs } from '../../../simulation/seeds.ts';
 import { FormerMachine, Journals, nodes } from './journals.ts';
 import { opening, resolved, scripts } from './scripts.ts';
 
@@ -63,6 +63,6 @@ it('gives the same answers and events as format 5, and leaves nothing behind', (
       compare();
       for (const journals of [fresh, converted]) journals.expectNothingLeftInTheEnd();
     }),
-    { numRuns: runs(300) },
+    { numRuns: runs(costly(300)) },
   );
 });

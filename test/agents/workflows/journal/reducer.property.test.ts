@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { firstTurn } from '../../../../src/agents/workflows/journal/large-runs.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { runs } from '../../../simulation/seeds.ts';
+import { costly, runs } from '../../../simulation/seeds.ts';
 import { day, hour, Journals, nodes } from './journals.ts';
 import { opening, resolved, saidInFormat6, scripts } from './scripts.ts';
 
@@ -32,7 +32,7 @@ describe('journals of workflows', () => {
         expect(Buffer.compare(heir.machine.snapshot(), journals.machine.snapshot())).toBe(0);
         journals.expectNothingLeftInTheEnd();
       }),
-      { numRuns: runs(300) },
+      { numRuns: runs(costly(300)) },
     );
   });
 
@@ -57,7 +57,7 @@ describe('journals of workflows', () => {
         }
         journals.expectNothingLeftInTheEnd();
       }),
-      { numRuns: runs(200) },
+      { numRuns: runs(costly(200)) },
     );
   });
 });

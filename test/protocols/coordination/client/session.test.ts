@@ -11,7 +11,7 @@ import { NamesReducer } from '../../../../src/protocols/coordination/primitives/
 import { OrderedTasks } from '../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { seeds } from '../../../simulation/seeds.ts';
+import { costly, seeds } from '../../../simulation/seeds.ts';
 import { type Fault, SharedOrder, settle } from '../local-tools.ts';
 
 const leaseMs = 10_000;
@@ -226,7 +226,7 @@ describe('`sessions.renew`', () => {
   });
 });
 
-it.each(seeds(20))('nothing has two holders, and nothing stays held by nobody (seed %i)', async (seed) => {
+it.each(seeds(costly(20)))('nothing has two holders, and nothing stays held by nobody (seed %i)', async (seed) => {
   const rng = seededRng(seed);
   const { order, pass, hasSessionRows, a, b, c } = mesh();
   const pick = <T>(all: readonly T[]): T => all[rng.below(all.length)] as T;

@@ -6,7 +6,7 @@ import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { claimsName, decodeClaim } from '../../../../../src/protocols/coordination/primitives/grants/path-set.ts';
-import { runs } from '../../../../simulation/seeds.ts';
+import { costly, runs } from '../../../../simulation/seeds.ts';
 import { alice, bob, carol, idOf, Log, type Told } from './log.ts';
 
 type Step =
@@ -117,7 +117,7 @@ it('never grants what another owner holds, and everybody gets a turn', () => {
         for (const { value, node, token } of holders) world.log.release(node, Number(decodeClaim(value)?.agent), token);
       }
     }),
-    { numRuns: runs(500) },
+    { numRuns: runs(costly(500)) },
   );
 });
 
@@ -137,7 +137,7 @@ it('lets no owner wait for itself', () => {
         expect(world.all().filter((one) => one.token === 0 && world.ownerOf(one) === owner)).toEqual([]);
       }
     }),
-    { numRuns: runs(300) },
+    { numRuns: runs(costly(300)) },
   );
 });
 
@@ -155,7 +155,7 @@ it('lets nobody pass who wants the same, but for those that others wait for', ()
         if (!own) expect(passed).toEqual([]);
       }
     }),
-    { numRuns: runs(300) },
+    { numRuns: runs(costly(300)) },
   );
 });
 
@@ -173,7 +173,7 @@ it('is the same at a replica that took over', () => {
       }
       expect(heir.log.machine.snapshot()).toEqual(world.log.machine.snapshot());
     }),
-    { numRuns: runs(200) },
+    { numRuns: runs(costly(200)) },
   );
 });
 

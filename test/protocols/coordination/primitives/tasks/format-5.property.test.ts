@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
-import { seeds } from '../../../../simulation/seeds.ts';
+import { costly, seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';
 
@@ -49,13 +49,13 @@ function compare(all: readonly Step[], convertAt: number): void {
 // Format 5 forgets a task after an hour.
 const withinAnHour = steps([0, 0, 0, 0, 0, 0, 0, 1_500, 1_500, 25_000]);
 
-it.each(seeds(5))('gives the answers and events of format 5, and leaves nothing: seed %i', (seed) => {
+it.each(seeds(costly(5)))('gives the answers and events of format 5, and leaves nothing: seed %i', (seed) => {
   fc.assert(
     fc.property(withinAnHour, (all) => compare(all, -1)),
     { seed, numRuns: 60 },
   );
 });
 
-it.each(seeds(5))('takes over the state of format 5 at any point: seed %i', (seed) => {
+it.each(seeds(costly(5)))('takes over the state of format 5 at any point: seed %i', (seed) => {
   fc.assert(fc.property(withinAnHour, fc.nat(80), compare), { seed, numRuns: 60 });
 });

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
-import { runs } from '../../../../simulation/seeds.ts';
+import { costly, runs } from '../../../../simulation/seeds.ts';
 import { day, encode, type Fields, nothing, Replica } from './replica.ts';
 import { play, queues, steps } from './steps.ts';
 
@@ -72,7 +72,7 @@ it('begins no task against a limit, a pause or the order, loses none, and leaves
       replica.pass(400 * day);
       expect(replica.remains()).toEqual(nothing);
     }),
-    { numRuns: runs(250) },
+    { numRuns: runs(costly(250)) },
   );
 });
 
@@ -92,7 +92,7 @@ it('runs every task in the end, whatever limits are left', () => {
       }
       expect(replica.list().filter(isOpen)).toEqual([]);
     }),
-    { numRuns: runs(150) },
+    { numRuns: runs(costly(150)) },
   );
 });
 
@@ -106,6 +106,6 @@ it('is the same at a replica that restarts after each command', () => {
       });
       expect(other.machine.snapshot()).toEqual(one.machine.snapshot());
     }),
-    { numRuns: runs(50) },
+    { numRuns: runs(costly(50)) },
   );
 });
