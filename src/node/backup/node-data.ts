@@ -1,10 +1,9 @@
 /** What a backup holds of a data directory: small files whole, and stores as a stream of records. */
-import { statesName } from '../../agents/states/own-store.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
-import { documentsName } from '../../storage/document-records.ts';
 import { keyName } from '../../storage/key-file.ts';
+import { isStore, ownStores } from '../files/store-names.ts';
 import { memoryFile } from '../files/validator-files.ts';
 
 /** Files by their names in the data directory, as a plain directory has them. */
@@ -26,7 +25,7 @@ export interface NodeData extends AsyncDisposable {
   readonly batches: AsyncIterable<RecordBatch> | Iterable<RecordBatch>;
 }
 
-export { keyName };
+export { isStore, keyName, ownStores };
 
 /** Reports whether a file is backed up. The epoch is not: a node that has lost it picks a higher one. */
 export const isKept = (name: string): boolean =>
@@ -35,10 +34,6 @@ export const isKept = (name: string): boolean =>
 const isGroup = (name: string): boolean => [memoryFile, `mesh/${memoryFile}`].includes(name);
 export const isOfValidator = (name: string): boolean =>
   /^(mesh\/)?validator(-[0-9a-f]{16})?\/(started|volatile|pbft\.log)$/.test(name);
-/** The stores that every node may have, validator or not. */
-export const ownStores: readonly string[] = [statesName, documentsName];
-export const isStore = (name: string): boolean =>
-  ownStores.includes(name) || /^(mesh\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);
 
 /** Stores also have records whose names are not hashes, such as counts. Those have only a checksum. */
 export const matchesName = ([name, bytes]: StoredRecord): boolean =>

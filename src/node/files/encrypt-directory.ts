@@ -21,9 +21,9 @@ import {
 import type { DataKey, EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { keyName, loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { createWhole, isTemporary, renameOver, syncDirectory } from '../../storage/whole-file.ts';
-import { isStore } from '../backup/node-data.ts';
 import { admissionName } from './admission-file.ts';
 import { recode } from './recode.ts';
+import { isStore } from './store-names.ts';
 
 const recoded = /^(node\.key|feeds\.log|.*\/pbft\.log)$/;
 /** Kept for the operator. Nothing reads them again. */

@@ -241,7 +241,7 @@ describe('a damaged backup', { tags: ['large'] }, () => {
       'damaged',
       withBlocks((blocks) => Object.assign(of(blocks, 'rows.db'), { store: '../rows.db' })),
     ],
-    ['is of a later version', 'a newer version', (content) => content.with(line.length - 2, 0x33)],
+    ['is of a later version', 'a newer version', (content) => content.with(line.length - 2, 0x34)],
   ])('that %s is refused, and leaves no node behind', async (_, why, harm) => {
     const [backup, dataDir] = [path(), path()];
     await writeFile(backup, harm(await readFile(path('backup'))));

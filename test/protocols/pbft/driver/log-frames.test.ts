@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { recode } from '../../../../src/node/files/recode.ts';
 import { headerBytes, readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
 import { LogWriter } from '../../../../src/protocols/pbft/driver/log-writer.ts';
 import type { LogRecord } from '../../../../src/protocols/pbft/effects.ts';
+import { Cipher } from '../../../../src/storage/encryption/cipher.ts';
 import { CrashingFiles } from './crashing-files.ts';
 
 const groupId = new Uint8Array(32).fill(7);
@@ -80,6 +82,18 @@ describe('a file of the log', () => {
           expectRecords(await fileOf(carried, batches, { closed, reserve }), all(carried, ...batches));
         },
       ),
+    );
+  });
+
+  it('gives them back after encryption and decryption, and to no other key', async () => {
+    const [cipher, other] = [new Cipher(groupId), new Cipher(new Uint8Array(32))];
+    await fc.assert(
+      fc.asyncProperty(fc.array(arbitraryRecord, { minLength: 1, maxLength: 5 }), async (records) => {
+        const encrypted = recode('pbft.log', await fileOf([], [records]), { to: cipher });
+        expectRecords(recode('pbft.log', encrypted, { from: cipher }), records);
+        expectDamage(encrypted, 0, /it is encrypted/);
+        expect(readLog(encrypted, groupId, other).ok).toBe(false);
+      }),
     );
   });
 

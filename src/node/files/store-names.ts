@@ -1,0 +1,8 @@
+/** The SQLite files of a data directory. */
+import { statesName } from '../../agents/states/own-store.ts';
+import { documentsName } from '../../storage/document-records.ts';
+
+/** The stores that every node may have, validator or not. */
+export const ownStores: readonly string[] = [statesName, documentsName];
+export const isStore = (name: string): boolean =>
+  ownStores.includes(name) || /^(mesh\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);
