@@ -38,6 +38,8 @@ export interface BackupOptions extends EncryptionOptions {
    * them. Default: the backup fails.
    */
   readonly onLoss?: (what: string) => void;
+  /** Told how many large values are only in the archive, and so not in the backup, if there are any. */
+  readonly onCold?: (count: number) => void;
 }
 
 export interface RestoreOptions extends EncryptionOptions {
@@ -62,6 +64,7 @@ const restoreArguments = v.object({
   encryptionKey: encryptionKeyArgument,
 });
 const backupArguments = v.object({
+  onCold: v.optional(v.function('must be a function')),
   onLoss: v.optional(v.function('must be a function')),
   encryptionKey: encryptionKeyArgument,
 });
@@ -77,10 +80,12 @@ const backupArguments = v.object({
 export async function backupDataDir(dataDir: string, file: string, options: BackupOptions = {}): Promise<void> {
   const { onLoss = refuseLoss } = checkCall('backupDataDir', backupArguments, options);
   const keys = readEncryptionKeys(options.encryptionKey);
+  const cold = new Map<string, number>();
   const write = async (): Promise<boolean> => {
     await using data = await openDirectory(dataDir, {
       purpose: 'backup',
       onLoss,
+      onCold: (log, count) => cold.set(log, count),
       cipher: await cipherOfDirectory(dataDir, keys),
     });
     // Before gigabytes are copied in vain.
@@ -93,6 +98,8 @@ export async function backupDataDir(dataDir: string, file: string, options: Back
     .catch((error: unknown) => Promise.reject(notWritten(file, error)));
   if (!isNew)
     throw new QuorateError('INVALID_ARGUMENT', `The file ${file} already exists. Choose another name.`, { file });
+  const count = cold.values().reduce((sum, one) => sum + one, 0);
+  if (count > 0) options.onCold?.(count);
 }
 
 function refuseLoss(what: string): never {

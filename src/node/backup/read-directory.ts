@@ -27,7 +27,7 @@ import {
   type StoredRecord,
   wait,
 } from './node-data.ts';
-import { countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
+import { countColdValues, countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
 
 export interface ReadOptions {
   readonly cipher?: Cipher | undefined;
@@ -35,6 +35,8 @@ export interface ReadOptions {
   readonly purpose: 'backup' | 'recovery';
   /** Called for large values, saved states and documents that are left out. It may throw. Damaged rows always fail. */
   readonly onLoss: (what: string) => void;
+  /** Told how many large values of a log are only in the archive. */
+  readonly onCold?: (log: string, count: number) => void;
 }
 
 /** How often a log is read again if concurrent writes made the copy inconsistent. */
@@ -122,6 +124,7 @@ class DirectoryReader {
       const unfetched = mustHave ? await countUnfetchedValues(log, ofRows, ofValues, present.includes(values)) : 0;
       if (unfetched > 0 && waitMs !== fetchWaitsMs.at(-1)) continue;
       if (unfetched > 0) this.#options.onLoss(`${this.#pathOf(values)} lacks ${unfetched} of the large values in use`);
+      if (mustHave) this.#options.onCold?.(name, unlessDamaged(() => countColdValues(ofValues)) ?? 0);
       return log;
     }
     throw new Error(`reading ${path} takes too long while its validator runs. Try again when the machine is less busy`);

@@ -27,7 +27,7 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
-import { checkRows, countDamagedChunks, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
+import { checkRows, countColdValues, countDamagedChunks, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
@@ -159,7 +159,11 @@ async function checkValues(file: string, canCopy: boolean, cipher: Cipher | unde
   const values = await viewChunkFile(file, cipher);
   try {
     const count = await countDamagedChunks(values);
-    return count === 0 ? [] : [warn(check, `${file} has damaged chunks of large values: ${count}`, advice)];
+    const cold = countColdValues(values);
+    return [
+      ...(count === 0 ? [] : [warn(check, `${file} has damaged chunks of large values: ${count}`, advice)]),
+      ...(cold === 0 ? [] : [ok(check, `large values that are only in the archive, and not in ${file}: ${cold}`)]),
+    ];
   } catch (error) {
     if (!isDamage(error)) throw error;
     return [warn(check, `${file} is damaged`, advice)];

@@ -4,6 +4,7 @@ import { realClock } from '../../base/runtime/clock.ts';
 import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../protocols/coordination/machine/machine.ts';
 import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
+import { ColdMarks } from '../../protocols/coordination/values/cold-marks.ts';
 import { requireCounts } from '../../protocols/coordination/values/counted-chunks.ts';
 import { holderOf } from '../../protocols/coordination/values/released-values.ts';
 import { type Hold, ValueStore } from '../../protocols/coordination/values/value-store.ts';
@@ -103,6 +104,9 @@ export async function countDamagedChunks(view: ChunkView): Promise<number> {
   return values.damaged.size;
 }
 
+/** Counts the values that a validator has left to the archive. */
+export const countColdValues = (view: ChunkView): number => new ColdMarks(new ScratchStore(view)).totals.count;
+
 /** Throws `INVALID_ARGUMENT` unless the pages that came from `source` are all those of the root. */
 export async function checkCopiedRows(store: PageSource, root: Hash | undefined, source: string): Promise<void> {
   await checkRows(store, root).catch((error: unknown) => {
@@ -143,7 +147,8 @@ export function countUnfetchedValues(
   tree.open(log.root);
   const known = new CoordinationMachine([], undefined, { tree }).values;
   if (!hasFile) return countMissingValues(known, new ScratchStore(store));
-  // A value that the store does not hold at all was released after the checkpoint.
+  // A value that the store does not hold at all is cold, or was released after the checkpoint.
+  const marks = new ColdMarks(new ScratchStore(store));
   const values = new ValueStore(new ScratchStore(store), realClock);
   const isInLog = (hold: Hold): boolean => {
     const reference = Buffer.from(encodeReference(hold));
@@ -153,6 +158,6 @@ export function countUnfetchedValues(
   };
   return countAll<Hold>(
     (last) => values.held(last, perTurn),
-    (hold) => !hold.isWhole && (known.stateOf(hold) === 'used' || isInLog(hold)),
+    (hold) => !hold.isWhole && !marks.has(hold) && (known.stateOf(hold) === 'used' || isInLog(hold)),
   );
 }

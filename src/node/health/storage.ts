@@ -97,7 +97,7 @@ function* ofOwnCopy({ missingValues = 0, lostValues = 0, damagedAt }: OrderingSt
   if (lostValues > 0) {
     const found = `large values, or chunks of them, are damaged or missing here, and no running validator has them: ${lostValues.toLocaleString('en-US')}`;
     const advice =
-      "Reading those values fails. Start the validators that are down. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";
+      "Reading those values fails. Start the validators that are down, with their archive if they had one. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";
     yield fail('values', found, advice);
   } else if (missingValues > 0) {
     const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;
@@ -111,10 +111,10 @@ function* ofOwnCopy({ missingValues = 0, lostValues = 0, damagedAt }: OrderingSt
 }
 
 /** Returns the free space below which the disk of a validator is nearly full, if it fills before the quota does. */
-export function wantedDiskBytes({ storage, replica }: OrderingStatus): number {
+export function wantedDiskBytes({ storage, replica, coldBytes = 0 }: OrderingStatus): number {
   if (storage === undefined || replica === undefined) return 0;
   const { usedBytes, quotaBytes } = storage;
-  return Math.min(overhead * (quotaBytes - usedBytes), Math.max(fewValuesBytes, usedBytes / 4));
+  return Math.min(overhead * (quotaBytes - usedBytes), Math.max(fewValuesBytes, (usedBytes - coldBytes) / 4));
 }
 
 /** Returns a function that logs the findings about a usage, for programs that never look at their health. */

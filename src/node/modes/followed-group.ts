@@ -306,7 +306,8 @@ export class FollowedGroup<Custom> {
     if (chosenBytes === undefined && this.#host.room === undefined) return;
     const room = async () => this.#host.room?.();
     const hasRunOut = (): boolean => isFullDisk(ordering.failure);
-    const source = { chosenBytes, room, hasRunOut, f: ordering.group?.f ?? 0 };
+    const coldBytes = () => ordering.validator?.values.coldBytes;
+    const source = { chosenBytes, coldBytes, room, hasRunOut, f: ordering.group?.f ?? 0 };
     await declareQuota(tools, { ...source, takesRoom: (within) => takesRoom(tools.client, within) }, signal);
   }
 

@@ -80,6 +80,8 @@ export interface OrderingStatus {
   readonly notUpgraded?: readonly NodeId[] | undefined;
   /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
   readonly copying?: { readonly bytes: number } | undefined;
+  /** The size of the large values that the validator here has left to the archive. */
+  readonly coldBytes?: number | undefined;
   /** How many large values, or damaged chunks of them, the validator here has yet to fetch. */
   readonly missingValues?: number | undefined;
   /** How many of those no other running validator has either. */

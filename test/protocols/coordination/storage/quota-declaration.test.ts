@@ -1,8 +1,11 @@
 /** A validator's quota follows its disk. */
 import { expect, it } from 'vitest';
+import { unwrap } from '../../../../src/protocols/coordination/client/answers.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { declareQuota } from '../../../../src/protocols/coordination/storage/quota-declaration.ts';
 import { localNode } from '../local-tools.ts';
+import { noise } from '../values/samples.ts';
 
 it('is declared at once, again when the free space has changed much, and not while that is unknown', async () => {
   const { tools, clock } = localNode([new MapReducer()]);
@@ -30,4 +33,30 @@ it('is declared at once, again when the free space has changed much, and not whi
   over.abort();
   await declaring;
   expect(await after(3e9)).toEqual([20, 3]);
+});
+
+it('grows with cold values far beyond the disk, and still stops those that stay there', async () => {
+  const { tools, clock } = localNode([new MapReducer()]);
+  let [cold, freeDiskBytes] = [0, 3_300_000];
+  const room = async () => ({ freeDiskBytes, memoryBytes: Number.POSITIVE_INFINITY });
+  const source = { chosenBytes: undefined, room, hasRunOut: () => false, f: 0, takesRoom: async () => true };
+  const over = new AbortController();
+  const declaring = declareQuota(tools, { ...source, coldBytes: () => cold }, over.signal);
+  const write = async (seed: number) => {
+    await clock.advance(30_000);
+    await atomsOver(tools).map('m').set(String(seed), noise(500_000, seed));
+  };
+  for (; cold < 8e6; cold += 500_000) await write(cold);
+  const { bytes, quota } = unwrap(await tools.client.query({ kind: 'storage.usage' })) as {
+    bytes: number;
+    quota: number;
+  };
+  expect(bytes / quota).toBeLessThan(0.75);
+  for (const seed of [1, 2]) {
+    await write(seed);
+    freeDiskBytes -= 1e6;
+  }
+  await expect(write(3)).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+  over.abort();
+  await declaring;
 });
