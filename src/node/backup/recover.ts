@@ -36,7 +36,7 @@ import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
 import { groupInFiles, type NodeData, type NodeFiles, ownStores } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
-import { checkCopiedRows, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
+import { checkCopiedRows, countColdValues, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
 
 export interface RecoverOptions {
   /** A file from `backupDataDir`. The directory must then hold no node. Default: the directory's own data. */
@@ -173,7 +173,9 @@ async function recoverFrom({ former, log }: FormerGroup, stores: NewStores, plan
     { tree },
   ).catch(explainReplay);
   const missing = await countMissingValues(values, stores.get(log.values));
-  if (missing > 0) onLoss(`${log.values} lacks ${missing} of the large values in use`);
+  const cold = Math.min(missing, countColdValues(stores.get(log.values)));
+  const advice = cold > 0 ? `, and has left ${cold} of those to the archive: start the node with it` : '';
+  if (missing > 0) onLoss(`${log.values} lacks ${missing} of the large values in use${advice}`);
   return requireClock(recovery, wallMs);
 }
 

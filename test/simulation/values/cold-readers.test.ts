@@ -1,39 +1,36 @@
 /** Everything that reads a large value meets a cold one while the store is down, and goes on when it is back. */
 import { expect, onTestFinished, test } from 'vitest';
 import { type AgentContext, durable, type Mesh } from '../../../src/index.ts';
-import { simulateMesh } from '../../../src/testing/simulated-mesh.ts';
-import { FakeArchive } from '../../protocols/coordination/values/fake-archive.ts';
+import { archivedMesh } from '../archive/archived-mesh.ts';
 
 const text = 'cold '.repeat(10_000);
 const unavailable = { code: 'ARCHIVE_UNAVAILABLE' };
 
-async function start() {
-  const archive = new FakeArchive();
+async function start(validators = 1) {
   const errors: string[] = [];
   const logger = { debug() {}, info() {}, warn() {}, error: (line: string) => void errors.push(line) };
-  const mesh = await simulateMesh({ nodes: [{ logger }, { logger }, { logger }], validators: 1 });
+  const mesh = await archivedMesh({ nodes: [{ logger }, { logger }, { logger }], validators }, { coldAfterMs: 5_000 });
   onTestFinished(async () => {
-    archive[Symbol.dispose]();
     await mesh[Symbol.asyncDispose]();
     expect(errors).toEqual([]);
   });
   /** Lets all values go cold, and takes the store down. */
   const fail = async () => {
     await mesh.advance(20_000);
-    archive.state = 'down';
+    mesh.store.down = true;
   };
   /** Ends an outage that outlasts all timeouts, and for which `work` must have waited. */
   const recover = async <T>(work: Promise<T>): Promise<T> => {
     expect(await Promise.race([work, mesh.advance(100_000).then(() => 'waits')])).toBe('waits');
-    archive.state = 'up';
+    mesh.store.down = false;
     return work;
   };
-  const [, a, b] = mesh.nodes;
+  const [, a, b] = mesh.nodes as [Mesh, Mesh, Mesh];
   return { mesh, a, b, fail, recover };
 }
 
 test('maps and streams', async () => {
-  const { a, b, fail, recover } = await start();
+  const { a, b, fail, recover } = await start(3);
   await a.coordination.map('m').set('k', text);
   await a.streams.get('s').pipeFrom(ReadableStream.from([text]));
   await fail();
@@ -41,6 +38,18 @@ test('maps and streams', async () => {
   await expect(Array.fromAsync(b.streams.get('s').read({ live: false }))).rejects.toMatchObject(unavailable);
   expect(await recover(Array.fromAsync(b.streams.get('s').read()))).toMatchObject([{ value: text }]);
   expect(await b.coordination.map('m').get('k')).toMatchObject({ value: text });
+});
+
+test('a validator that restarts during the outage calls nothing lost', async () => {
+  const { mesh, a, fail } = await start();
+  await a.coordination.map('m').set('k', text);
+  await fail();
+  const validator = await mesh.restart(mesh.nodes[0] as Mesh);
+  await mesh.advance(10_000);
+  await expect(a.coordination.map('m').get('k')).rejects.toMatchObject(unavailable);
+  expect(validator.health().findings.filter(({ check }) => check === 'values')).toEqual([]);
+  mesh.store.down = false;
+  expect(await a.coordination.map('m').get('k')).toMatchObject({ value: text });
 });
 
 test('a task keeps its only attempt, and holds up no other', async () => {
