@@ -35,7 +35,7 @@ export async function groupsIn(stores: ArchiveStores, idPrefix = ''): Promise<Fo
     const part = new ArchivePart(stores, id);
     const [{ value: newest }, earliest] = await Promise.all([part.snapshots().next(), part.earliest()]);
     // The newest snapshot may lack its own entry.
-    const last = newest && ((await part.lastEntry(newest.number)) ?? (await part.lastEntry(newest.number - 1)));
+    const last = newest && ((await part.lastEntry(newest.number)) ?? newest.object);
     if (last && earliest !== undefined) found.push({ definition, part, earliest, first, last });
   }
   return found.sort((a, b) => a.earliest - b.earliest);

@@ -51,7 +51,7 @@ export function archiveStoresOn(
     },
   };
   const ofGroup = (group: string): ObjectStore => {
-    const part = parts.get(group) ?? new PartStore(prefixedStore(root, `${group}/`), { group, keys, readOnly, clock });
+    const part = parts.get(group) ?? new PartStore(prefixedStore(root, `${group}/`), { group, keys, clock });
     parts.set(group, part);
     return part;
   };

@@ -6,7 +6,7 @@
  * The checksum tells damage from a wrong key. The seal of the cursor also covers the flag.
  */
 import { hash } from 'node:crypto';
-import { ignoring, whenSettled } from '../../base/catching.ts';
+import { whenSettled } from '../../base/catching.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Cipher } from '../encryption/cipher.ts';
 import { type EncryptionKeys, keyRefused } from '../encryption/keys.ts';
@@ -28,7 +28,6 @@ export interface KeyState {
 export interface PartSettings {
   readonly group: string;
   readonly keys: EncryptionKeys | undefined;
-  readonly readOnly: boolean;
   readonly clock: Clock;
 }
 
@@ -94,17 +93,22 @@ export class PartKey {
     const state = bytes && this.#decode(bytes);
     this.held = state ?? this.held;
     this.#seen = { at, state };
-    // A store that is full can still be read. The next read tries again.
-    if (state) await this.#rewrap(state).catch(ignoring('ARCHIVE_UNAVAILABLE'));
     return state;
   }
 
-  async #rewrap(state: KeyState): Promise<void> {
+  /** Only for a writer. A restored copy with a new key reads the part of a mesh that may still run with the old one. */
+  async rewrap(state: KeyState): Promise<void> {
     const wrapped = this.#rewrapped;
-    if (wrapped === undefined || this.#settings.readOnly) return;
-    await this.update((stored) => (stored.cipher === state.cipher ? { ...stored, wrapped } : undefined));
-    this.held = { ...state, wrapped };
+    if (wrapped === undefined) return;
+    // Writes run side by side, and one of them is enough.
     this.#rewrapped = undefined;
+    await this.update((stored) => (stored.cipher === state.cipher ? { ...stored, wrapped } : undefined)).catch(
+      (error: unknown) => {
+        this.#rewrapped = wrapped;
+        throw error;
+      },
+    );
+    this.held = { ...state, wrapped };
   }
 
   #encode({ cipher, wrapped, plainAfter }: KeyState): Uint8Array {

@@ -1,6 +1,6 @@
 /**
  * A group's part of the archive, which is encrypted if the node has a key. Sizes in listings are those of the stored
- * objects. A listing of the whole part includes `key`, so that whoever deletes the part deletes that too.
+ * objects. A listing of the whole part includes `key`, so that it is deleted with the part.
  */
 import { ignoring, isOneOf, warnUnless } from '../../base/catching.ts';
 import { pause } from '../../base/runtime/clock.ts';
@@ -102,6 +102,7 @@ export class PartStore implements ObjectStore {
     const { keys } = this.#settings;
     const known = await this.#recent(signal);
     const before = keys && (known ?? (await untilAborted(this.#create(keys), signal)));
+    if (before) await untilAborted(this.#key.rewrap(before), signal);
     const stored = before ? this.#seal(key, bytes, before) : bytes;
     const isWritten = await send(stored);
     try {

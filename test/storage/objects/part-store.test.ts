@@ -77,9 +77,9 @@ test('a new key replaces the old one, and running nodes go on', async () => {
   const { node } = world();
   const running = node(old);
   await running.put('a', text);
-  expect(await node(both, true).get('a')).toEqual(text);
+  expect(await node(both).get('a')).toEqual(text);
   await expect(node(fresh).get('a')).rejects.toMatchObject(refused);
-  await node(both).get('a');
+  await node(both).put('c', text);
   await running.put('b', text);
   expect([await node(fresh).get('a'), await node(fresh).get('b')]).toEqual([text, text]);
   await expect(node(old).get('a')).rejects.toMatchObject(refused);

@@ -39,7 +39,7 @@ const entry = record({
   proofs: list(maxEpochs + 1, proof),
   blocks: many(blockLinks),
   feeds,
-  snapshot: list(1, record({ hash: digest, seq: uint })),
+  snapshot: list(1, record({ hash: digest, seq: uint, keepMs: uint })),
 });
 export type Entry = ValueOf<typeof entry>;
 export type SignedEntry = Entry & { readonly hash: Hash; readonly bytes: number };
@@ -53,7 +53,6 @@ const snapshot = record({
   from: uint,
   /** True if some values are only in the parts of ancestors. */
   borrows: bool,
-  keepMs: uint,
   /** What was uploaded for its rows. */
   rowBytes: uint,
   blocks: many(blockLinks),
@@ -122,17 +121,26 @@ export interface SnapshotName {
   readonly number: number;
   readonly writtenAt: number;
   readonly seq: number;
+  /** The writer's retention. A successor that lacks the key must know it too. */
+  readonly keepMs: number;
   readonly hash: Hash;
 }
 
 /** A listing begins with the newest. */
-export const snapshotKey = ({ number, writtenAt, seq, hash }: SnapshotName): string =>
-  `snapshots/${padded(lastNumber - number)}-${writtenAt}-${seq}-${hash}`;
+export const snapshotKey = ({ number, writtenAt, seq, keepMs, hash }: SnapshotName): string =>
+  `snapshots/${padded(lastNumber - number)}-${writtenAt}-${seq}-${keepMs}-${hash}`;
 
 export function snapshotNameIn(key: string): SnapshotName | undefined {
-  const [, left, writtenAt, seq, hash] = /^snapshots\/(\d{12})-(\d+)-(\d+)-([\da-f]{64})$/.exec(key) ?? [];
+  const [, left, writtenAt, seq, keepMs, hash] =
+    /^snapshots\/(\d{12})-(\d+)-(\d+)-(\d+)-([\da-f]{64})$/.exec(key) ?? [];
   if (hash === undefined) return undefined;
-  return { number: lastNumber - Number(left), writtenAt: Number(writtenAt), seq: Number(seq), hash };
+  return {
+    number: lastNumber - Number(left),
+    writtenAt: Number(writtenAt),
+    seq: Number(seq),
+    keepMs: Number(keepMs),
+    hash,
+  };
 }
 
 export const damagedArchive = (location: string, what: string): QuorateError =>

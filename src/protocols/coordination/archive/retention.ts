@@ -63,12 +63,12 @@ export async function deleteAncestors(
     const own = named && (await root.stat(groupKey(group), signal));
     if (named === undefined || own === undefined) continue;
     const part = new ArchivePart(stores, ancestor.group, signal);
-    const base = await part.base();
-    const last = base && (await part.lastEntry(base.entry.number));
-    const isExpired =
-      last !== undefined && hasEnded(last, own) && time - last.modifiedAt > (base as Base).snapshot.keepMs;
+    const { value: newest } = await part.snapshots().next();
     // Without any snapshot, an earlier attempt has begun.
-    if (!isExpired && (await part.snapshots().next()).done !== true) return;
+    if (newest !== undefined) {
+      const last = (await part.lastEntry(newest.number)) ?? newest.object;
+      if (!hasEnded(last, own) || time - last.modifiedAt <= newest.keepMs) return;
+    }
     for (const folder of ['snapshots/', '']) {
       await inParallel(root.list(`${ancestor.group}/${folder}`, signal), (object) => root.delete(object, signal));
     }

@@ -169,21 +169,15 @@ export class ArchiveWriter {
   }
 
   async #appendSnapshot(upload: SnapshotUpload): Promise<boolean> {
-    const { log, part, source, stores, keepMs, signal } = this.#parts;
+    const { log, part, source, stores, signal } = this.#parts;
+    const keepMs = Math.min(Math.ceil(this.#parts.keepMs), Number.MAX_SAFE_INTEGER);
     const number = log.number + 1;
     const { stable, borrows, rowBytes, from = number } = upload;
     const blocks = log.below(upload.roots);
-    const snapshot = {
-      stable,
-      borrows,
-      rowBytes,
-      from,
-      blocks,
-      keepMs: Math.min(Math.ceil(keepMs), Number.MAX_SAFE_INTEGER),
-    };
+    const snapshot = { stable, borrows, rowBytes, from, blocks };
     const bytes = encodeSnapshot(snapshot);
     const { seq, time } = upload.from === undefined ? upload : log;
-    const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, hash: hashOf(bytes) };
+    const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, keepMs, hash: hashOf(bytes) };
     await part.store.put(snapshotKey(name), bytes, signal);
     await stores.root.create(groupKey(source.group), source.definition, signal);
     const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot);

@@ -2,7 +2,16 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { Backlog } from '../../../../src/protocols/coordination/archive/backlog.ts';
-import { decodeBlock, decodeEntry, decodeSnapshot, encodeBlock, encodeSnapshot, signEntry, snapshotKey, snapshotNameIn } from '../../../../src/protocols/coordination/archive/format.ts';
+import {
+  decodeBlock,
+  decodeEntry,
+  decodeSnapshot,
+  encodeBlock,
+  encodeSnapshot,
+  signEntry,
+  snapshotKey,
+  snapshotNameIn,
+} from '../../../../src/protocols/coordination/archive/format.ts';
 import { nullBatch } from '../../../../src/protocols/pbft/messages.ts';
 import { hashOf } from '../../../../src/storage/chunk-store.ts';
 
@@ -15,7 +24,16 @@ const seeded = { seed: 45, numRuns: 50 };
 
 test('an entry is read only unchanged, in its group and at its number', () => {
   const feeds = fc.record({ areWhole: fc.boolean(), heads: fc.constant([]), envelopes: fc.array(bytes) });
-  const fields = fc.record({ number: whole, previous: hash, writtenAt: whole, seq: whole, time: whole, batches: fc.array(bytes), blocks, feeds });
+  const fields = fc.record({
+    number: whole,
+    previous: hash,
+    writtenAt: whole,
+    seq: whole,
+    time: whole,
+    batches: fc.array(bytes),
+    blocks,
+    feeds,
+  });
   fc.assert(
     fc.property(fields, whole, (some, place) => {
       const [{ number }, encoded] = signEntry({ ...some, author: author.id, proofs: [], snapshot: [] }, group, author);
@@ -25,14 +43,27 @@ test('an entry is read only unchanged, in its group and at its number', () => {
       expect(decodeEntry(encoded, other, number)).toBeUndefined();
       expect(decodeEntry(encoded, group, number + 1)).toBeUndefined();
       expect(decodeEntry(encoded.subarray(0, at), group, number)).toBeUndefined();
-      expect(decodeEntry(encoded.map((byte, index) => (index === at ? byte ^ 1 : byte)), group, number)).toBeUndefined();
+      expect(
+        decodeEntry(
+          encoded.map((byte, index) => (index === at ? byte ^ 1 : byte)),
+          group,
+          number,
+        ),
+      ).toBeUndefined();
     }),
     seeded,
   );
 });
 
 test('snapshots and blocks are read whole or not at all', () => {
-  const snapshots = fc.record({ stable: bytes, from: whole, borrows: fc.boolean(), keepMs: whole, rowBytes: whole, blocks });
+  const snapshots = fc.record({
+    stable: bytes,
+    from: whole,
+    borrows: fc.boolean(),
+    keepMs: whole,
+    rowBytes: whole,
+    blocks,
+  });
   fc.assert(
     fc.property(snapshots, fc.array(bytes), whole, (snapshot, chunks, place) => {
       const [encoded, block] = [encodeSnapshot(snapshot), encodeBlock(chunks, 1)];
@@ -46,7 +77,7 @@ test('snapshots and blocks are read whole or not at all', () => {
 });
 
 test('the keys of snapshots sort the newest first', () => {
-  const names = fc.record({ number: whole, writtenAt: whole, seq: whole, hash });
+  const names = fc.record({ number: whole, writtenAt: whole, seq: whole, keepMs: whole, hash });
   fc.assert(
     fc.property(fc.uniqueArray(names, { selector: ({ number }) => number }), (all) => {
       expect(all.map(snapshotKey).sort().map(snapshotNameIn)).toEqual(all.toSorted((a, b) => b.number - a.number));
