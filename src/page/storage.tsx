@@ -7,7 +7,7 @@ const verdicts = { ok: '', warning: ' It is nearly full.', full: ' It is full: n
 export function Storage() {
   return (
     <>
-      {useMesh().mesh.storage.map(({ scope, usedBytes, quotaBytes, level, largest }) => (
+      {useMesh().mesh.storage.map(({ scope, usedBytes, quotaBytes, level, largest, archive }) => (
         <Section key={scope} title={scope === 'zone' ? 'Storage of this zone' : 'Storage'}>
           <p class={level === 'full' ? 'verdict bad' : 'verdict'}>
             {byteSize(usedBytes)} of {byteSize(quotaBytes)} are in use.{verdicts[level]}
@@ -21,6 +21,7 @@ export function Storage() {
             value={usedBytes / quotaBytes}
             aria-label="in use"
           />
+          {archive !== undefined && <p>Archive: {archive}.</p>}
           <Few of={largest} most={4}>
             {(shown) => (
               <ul class="rows">

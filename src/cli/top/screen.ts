@@ -204,12 +204,12 @@ function aside({ events, agreement, members, storage = [] }: Overview, width: nu
       ),
     ),
     ...storage.flatMap((usage) =>
-      section(
-        `Storage${usage.scope === 'zone' ? ' of this zone' : ''}: ${inUse(usage)}`,
-        usage.largest
+      section(`Storage${usage.scope === 'zone' ? ' of this zone' : ''}: ${inUse(usage)}`, [
+        ...(usage.archive === undefined ? [] : [row({ name: 'archive', about: usage.archive }, width)]),
+        ...usage.largest
           .slice(0, 3)
           .map(({ kind, name, bytes }) => row({ name, about: kind, end: byteSize(bytes) }, width)),
-      ),
+      ]),
     ),
     ...few('Recent events', events.toReversed(), ({ at, level, what, text, times }) =>
       row(

@@ -15,6 +15,7 @@ import { describeVersion, tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
 import { diagnoseAgreement } from './agreement.ts';
+import { describeArchive } from './archive.ts';
 import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';
 
@@ -49,11 +50,17 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     await checkFeeds(mesh, signal),
     ...checkRefusals(status),
     checkMailboxes(status),
+    ...checkArchives(status),
     ...(await diagnoseAgreement(mesh, status.coordination, signal)),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
   // Findings from continuous health monitoring take precedence over these one-off checks.
   return [...findings, ...checks.filter(({ check }) => !findings.some((known) => known.check === check))];
+}
+
+function checkArchives({ coordination }: Status): Finding[] {
+  const found = { archive: describeArchive(coordination), 'zone archive': describeArchive(coordination.zone) };
+  return Object.entries(found).flatMap(([check, text]) => (text === undefined ? [] : [ok(check, text)]));
 }
 
 export function checkNodeVersion(version: string): Finding {

@@ -2,6 +2,7 @@
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
+import { describeArchive } from '../diagnosis/archive.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
@@ -69,10 +70,12 @@ function describeHealth({ ready, findings }: Status['health']): string[] {
 }
 
 /** Formats the storage, the node's pending commands, and any rival validator group. */
-function describeAgreement({ pending, rival, storage, zone }: MeshStatus['coordination']): string[] {
+function describeAgreement({ pending, rival, storage, archive, zone }: MeshStatus['coordination']): string[] {
   const lines: string[] = [];
   if (storage !== undefined) lines.push(row('storage', inUse(storage)));
   if (zone?.storage !== undefined) lines.push(row('storage', `${inUse(zone.storage)} in this zone`));
+  if (archive !== undefined) lines.push(row('archive', `${describeArchive({ archive })}`));
+  if (zone?.archive !== undefined) lines.push(row('archive', `for this zone, ${describeArchive(zone)}`));
   if (pending > 0) lines.push(row('agreement', `${plural(pending, 'command')} unanswered`));
   if (rival?.stands === false) {
     lines.push(

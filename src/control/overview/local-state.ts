@@ -1,6 +1,8 @@
 /** The parts of the overview that come from the node's local state. */
+
 import { messageOf } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { describeArchive } from '../diagnosis/archive.ts';
 import { toJson } from '../json.ts';
 import { usedOf } from '../text.ts';
 import type { CallLog } from './call-log.ts';
@@ -85,13 +87,11 @@ export function agentsOf({ registry, agents }: Mesh): AgentRow[] {
 }
 
 export function storageOf({ coordination }: Status): Overview['storage'] {
-  return Object.entries({ cluster: coordination.storage, zone: coordination.zone?.storage }).flatMap(
-    ([scope, usage]) => {
-      if (usage === undefined) return [];
-      const { usedBytes, quotaBytes, level, largest } = usage;
-      return [{ scope, usedBytes, quotaBytes, level, largest }];
-    },
-  );
+  return Object.entries({ cluster: coordination, zone: coordination.zone }).flatMap(([scope, group]) => {
+    if (group?.storage === undefined) return [];
+    const { usedBytes, quotaBytes, level, largest } = group.storage;
+    return [{ scope, usedBytes, quotaBytes, level, largest, archive: describeArchive(group) }];
+  });
 }
 
 export function callsOf({ calls }: Status, log: CallLog): Calls {

@@ -170,6 +170,8 @@ export interface StorageRow {
   readonly usedBytes: number;
   readonly quotaBytes: number;
   readonly level: 'ok' | 'warning' | 'full';
+  /** Says where the backup is, and how far behind. */
+  readonly archive?: string | undefined;
   readonly largest: readonly { readonly kind: string; readonly name: string; readonly bytes: number }[];
 }
 

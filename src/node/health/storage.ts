@@ -8,6 +8,7 @@ import type { OrderingStatus } from '../../protocols/coordination/coordination.t
 import { reserveShare, spareShare } from '../../protocols/coordination/machine/quota.ts';
 import { overhead } from '../../protocols/coordination/storage/quota-declaration.ts';
 import type { StorageUsage, StorageUser } from '../../protocols/coordination/storage/usage.ts';
+import { ofArchive } from './archive.ts';
 
 type NameOf = (node: string) => string;
 
@@ -91,13 +92,14 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
     yield warn('disks', `these validators have reported a full disk: ${named(full, nameOf)}`, advice);
   }
   yield* ofOwnCopy(status, now);
+  yield* ofArchive(status, nameOf);
 }
 
 function* ofOwnCopy({ missingValues = 0, lostValues = 0, damagedAt }: OrderingStatus, now: number): Generator<Finding> {
   if (lostValues > 0) {
     const found = `large values, or chunks of them, are damaged or missing here, and no running validator has them: ${lostValues.toLocaleString('en-US')}`;
     const advice =
-      "Reading those values fails. Start the validators that are down, with their archive if they had one. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";
+      "Reading those values fails. Start the validators that are down. If the mesh had an archive, they may be there: set archive (--archive) again. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";
     yield fail('values', found, advice);
   } else if (missingValues > 0) {
     const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;

@@ -40,6 +40,7 @@ import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
+import { type ArchiveWatch, watchArchive } from '../health/archive.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
@@ -94,6 +95,7 @@ export class FollowedGroup<Custom> {
   readonly #primitives: CoordinationParts;
   readonly #reconfiguration: ReconfigurationParts;
   readonly #promotion: ReturnType<typeof promote>;
+  readonly #archiveWatch: ArchiveWatch;
   readonly #stopping = new AbortController();
   #onRoleChange: (() => void) | undefined;
   #stopWitnessing: (() => void) | undefined;
@@ -116,6 +118,15 @@ export class FollowedGroup<Custom> {
       checkReach,
       group: () => ordering.currentSession,
       requireWritable: (within) => ordering.requireWritable(within),
+    });
+    this.#archiveWatch = watchArchive({
+      self: host.identity.id,
+      url: options.archive?.url,
+      clock,
+      entries,
+      isOptional,
+      own: () => (this.#isValidator ? ordering.validator?.archive?.status() : undefined),
+      present: () => ordering.present,
     });
     this.#primitives = this.#makePrimitives();
     // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
@@ -167,6 +178,7 @@ export class FollowedGroup<Custom> {
 
   async #stop(): Promise<void> {
     this.#promotion?.stop();
+    this.#archiveWatch.stop();
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
@@ -255,6 +267,7 @@ export class FollowedGroup<Custom> {
       validatorsBehind: (within) => validatorsBehind(this.#tools.client, within),
       status: () => ({
         ...statusOf(ordering, needsValidators),
+        ...this.#archiveWatch.status(),
         awaitsSeat: this.#isCandidate && awaitsPromotion(this.#reconfiguration),
         ...awaitedCandidates(this.#reconfiguration),
       }),
@@ -277,7 +290,10 @@ export class FollowedGroup<Custom> {
       this.#stopWitnessing = undefined;
     }
     if (this.#isValidator && event.kind === 'failed' && isFullDisk(event.error)) void this.#declare();
-    if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) this.#onRoleChange?.();
+    if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) {
+      this.#archiveWatch.look();
+      this.#onRoleChange?.();
+    }
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>

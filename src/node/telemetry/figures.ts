@@ -4,6 +4,7 @@
  */
 import type { NodeHealth } from '../../base/reporting/finding.ts';
 import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
+import type { ArchiveHealth } from '../../protocols/coordination/coordination.ts';
 import type { StorageUsage } from '../../protocols/coordination/storage/usage.ts';
 import type { MeshStatus } from '../health/status.ts';
 
@@ -70,6 +71,11 @@ const storagesOf = ({ coordination }: Now): (readonly [StorageUsage, Facts])[] =
   );
 const ofStorage = (now: Now, of: (usage: StorageUsage) => number): Reading[] =>
   storagesOf(now).map(([usage, scope]) => [of(usage), scope]);
+const ofArchive = ({ coordination }: Now, of: (archive: ArchiveHealth) => number | undefined): Reading[] =>
+  Object.entries({ cluster: coordination.archive, zone: coordination.zone?.archive }).flatMap(([scope, archive]) => {
+    const value = archive && of(archive);
+    return value === undefined ? [] : [[value, { 'quorate.scope': scope }] as const];
+  });
 
 export const figures: readonly Figure[] = [
   histogram('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
@@ -182,6 +188,12 @@ export const figures: readonly Figure[] = [
     '{item}',
     'Ended tasks, runs and votes that were forgotten early to make room',
     (now) => ofStorage(now, ({ forgotten }) => forgotten),
+  ),
+  gauge('quorate.archive.lag', 's', 'Age of the oldest change that the archive lacks, as a validator sees it', (now) =>
+    ofArchive(now, ({ lagMs }) => lagMs && lagMs / 1_000),
+  ),
+  gauge('quorate.archive.validators', '{node}', 'Validators that have an archive and can use it', (now) =>
+    ofArchive(now, ({ validators }) => validators.filter(({ location, failure }) => location && !failure).length),
   ),
 
   gauge('quorate.variable.contributions', '{node}', 'Nodes whose value of a variable counts', ({ variables }) =>

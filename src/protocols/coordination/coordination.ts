@@ -88,6 +88,30 @@ export interface OrderingStatus {
   readonly lostValues?: number | undefined;
   /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
   readonly damagedAt?: number | undefined;
+  /** Set if this node or a validator has the option `archive`. A page does not know it. */
+  readonly archive?: ArchiveHealth | undefined;
+}
+
+/** How far the continuous backup is behind. */
+export interface ArchiveHealth {
+  /** This node's option, or else that of a validator. */
+  readonly location: string;
+  /**
+   * The age of the oldest change that the archive lacks, in milliseconds; 0 if it has all. A node that does not archive
+   * knows it only above 15 s.
+   */
+  readonly lagMs: number | undefined;
+  /** The earliest point that can be restored, in milliseconds since 1970. Only a validator knows it. */
+  readonly earliest: number | undefined;
+  /** Why the store cannot be used. */
+  readonly failure: string | undefined;
+  /** What each present validator reports. One without an archive has no `location`. `lagMs` is set above 15 s. */
+  readonly validators: readonly {
+    readonly id: NodeId;
+    readonly location?: string | undefined;
+    readonly lagMs?: number | undefined;
+    readonly failure?: string | undefined;
+  }[];
 }
 
 /** A member that offers to become a validator, and why it is none yet. */

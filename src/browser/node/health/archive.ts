@@ -1,0 +1,3 @@
+/** A page does not watch the archive. */
+export const watchArchive = () => ({ look() {}, status() {}, stop() {} });
+export const ofArchive = (): [] => [];
