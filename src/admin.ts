@@ -16,11 +16,19 @@ export {
   type RestoreOptions,
   restoreDataDir,
 } from './node/backup/backup.ts';
+export {
+  type ArchivedGroup,
+  type ArchiveRestoreOptions,
+  listArchive,
+  restoreFromArchive,
+} from './node/backup/from-archive.ts';
 export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './node/backup/recover.ts';
 export { checkStoredFiles } from './node/backup/stored-files.ts';
 export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
+export { vacantDataDir } from './node/site/vacant-data-dir.ts';
 export type {
+  ArchiveHealth,
   AwaitedCandidate,
   CoordinationStatus,
   OrderingStatus,

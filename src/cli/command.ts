@@ -157,6 +157,12 @@ function withCommands(error: unknown): unknown {
   return new QuorateError(error.code, message, error.data, { cause: error.cause });
 }
 
+/** The options whose fields have other names than in the library. */
+const otherNames: Readonly<Record<string, RegExp>> = {
+  archiveKeep: /\barchive\.keepMs\b/g,
+  encryptionKeyFile: /\bencryptionKey\b/g,
+};
+
 /**
  * Replaces option names in an error message with their flags: `timeoutMs` with `--timeout`, `onLost: 'proceed'` with
  * `--on-lost proceed`, and `wait: false` with `--no-wait`. Leaves names that are used as ordinary English words.
@@ -164,6 +170,9 @@ function withCommands(error: unknown): unknown {
 export function withFlags(error: unknown, { options }: Pick<Command, 'options'>): unknown {
   if (!isQuorateError(error)) return error;
   let { message } = error;
+  for (const [name, inLibrary] of Object.entries(otherNames)) {
+    if (options.some((option) => option.attributeName() === name)) message = message.replace(inLibrary, name);
+  }
   for (const option of options) {
     const name = option.attributeName();
     if (option.negate) {

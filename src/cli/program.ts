@@ -12,7 +12,7 @@ import type { Terminal } from '../control/shell/terminal.ts';
 import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
-import { backup, recover, restore } from './commands/backup.ts';
+import { backup, recover } from './commands/backup.ts';
 import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
@@ -20,6 +20,7 @@ import { keygen } from './commands/keygen.ts';
 import { lock } from './commands/lock.ts';
 import { mcp } from './commands/mcp.ts';
 import { repo } from './commands/repo.ts';
+import { restore } from './commands/restore.ts';
 import { top } from './commands/top.ts';
 import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
@@ -82,6 +83,7 @@ const otherWords = new Map<string, string>([
   ['ps', 'status'],
   ['dashboard', 'up --dashboard'],
   ['health', 'doctor'],
+  ['archive', 'up --archive'],
 ]);
 
 /** Flags that users often try, with what to type instead. Commander would suggest a flag that is only spelt alike. */
@@ -91,6 +93,11 @@ const otherFlags: Readonly<Record<string, readonly [instead: string, hint: strin
     '--network-key-file',
     `use --network-key-file or ${networkKeyVariable}, because other users can read arguments`,
   ],
+  '--encryption-key': [
+    '--encryption-key-file',
+    'use --encryption-key-file or QUORATE_ENCRYPTION_KEY, because other users can read arguments',
+  ],
+  '--archive': ['--from', 'name the archive with --from'],
   '--mesh': ['--node', 'to choose a running node by its mesh, use --node'],
 };
 

@@ -3,6 +3,7 @@
 from .agents import AgentInfo, AgentRef, Agents, Answer, Method
 from .errors import (
     AlreadyExistsError,
+    ArchiveUnavailableError,
     ConflictError,
     GrantLostError,
     HandlerFailedError,
@@ -45,6 +46,7 @@ __all__ = [
     "AlreadyExistsError",
     "Answer",
     "Approval",
+    "ArchiveUnavailableError",
     "Change",
     "ConflictError",
     "Entry",

@@ -112,6 +112,12 @@ class NoQuorumError(QuorateError):
     code = "NO_QUORUM"
 
 
+class ArchiveUnavailableError(QuorateError):
+    """The value is kept in the archive, which cannot be read now."""
+
+    code = "ARCHIVE_UNAVAILABLE"
+
+
 class NotFoundError(QuorateError, LookupError):
     """There is no such thing."""
 

@@ -1,18 +1,15 @@
-/**
- * `quorate backup` copies a node's data directory into a file. `quorate restore` creates a data directory from it, and
- * `quorate recover` continues a mesh that has lost its validators.
- */
-import { resolve } from 'node:path';
+/** `quorate backup` copies a node's data into a file. `quorate recover` continues a mesh that has lost its validators. */
+import type { RecoveredNode } from '../../admin.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, flag, oneOf, option, requiredOption, text, words } from '../../control/field.ts';
+import { argument, flag, option, requiredOption, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
-import { given } from '../../control/operation.ts';
-import { quote, upWords } from '../../control/shell/join-line.ts';
+import { quote, type StorageFacts, storageWords, upWords } from '../../control/shell/join-line.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { command } from '../command.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { asFile } from '../input.ts';
-import { load } from '../load.ts';
+import { type Loaded, load } from '../load.ts';
 
 export const backup = command({
   name: 'backup',
@@ -25,12 +22,13 @@ export const backup = command({
       'go on without large values, saved states or documents that the node lacks or cannot read',
       flag,
     ),
+    encryptionKeyFile,
   },
-  async run({ file, dataDir, incomplete }, { terminal, json, node }) {
+  async run({ file, dataDir, incomplete, encryptionKeyFile: keyFile }, { terminal, json, node }) {
     const path = dataDir ?? (await askDataDir(node));
     const { backupDataDir } = await import('../../admin.ts');
     const losses: string[] = [];
-    await backupDataDir(path, file, incomplete ? { onLoss: (what) => losses.push(what) } : {});
+    await backupDataDir(path, file, { ...keyIn(keyFile), ...(incomplete && { onLoss: (what) => losses.push(what) }) });
     const lines = [`Backed up ${path} to ${file}. Keep it secret.`, ...losses.map(lossLine)];
     terminal.out(`${json ? toJson({ file, dataDir: path, ...(incomplete && { losses }) }) : lines.join('\n')}\n`);
     return exitCodes.ok;
@@ -52,31 +50,15 @@ async function askDataDir(node: string | undefined): Promise<string> {
   }
 }
 
-export const restore = command({
-  name: 'restore',
-  summary: 'create a data directory from a backup',
-  input: {
-    file: argument('<file>', "a file from 'quorate backup'; '-' reads standard input", text),
-    dataDir: requiredOption('--data-dir <dir>', 'the directory to create', text),
-    validator: option(
-      '--validator <alone|new>',
-      "required if the node was a validator. 'alone': it is the only one, and continues from the backup. 'new': there are others, and it gets a new identity",
-      oneOf('alone', 'new'),
-    ),
-  },
-  isOffline: true,
-  async run({ file, dataDir, validator }, { terminal, interrupted, json }) {
-    const { restoreDataDir } = await import('../../admin.ts');
-    const { id, mesh, zone } = await asFile(file, { terminal, interrupted }, (path) =>
-      restoreDataDir(path, dataDir, given({ validator })),
-    );
-    const start = startLine(dataDir, mesh, zone);
-    const elsewhere = mesh === undefined ? ' Add --mesh if it was in a mesh other than the default one.' : '';
-    const text = `${dataDir} is node ${id} now. Start it: ${start}${elsewhere}\nA program uses it with dataDir: ${JSON.stringify(resolve(dataDir))}.`;
-    terminal.out(json ? `${toJson({ node: id, dataDir, mesh, zone })}\n` : `${text}\n`);
-    return exitCodes.ok;
-  },
-});
+export const machineModules = option(
+  '--load <module...>',
+  "a module that exports the mesh's state machines as 'machines'",
+  words,
+);
+
+export async function machinesIn(paths: readonly string[] = []): Promise<NonNullable<Loaded['machines']>> {
+  return (await Promise.all(paths.map(load))).flatMap((module) => module.machines ?? []);
+}
 
 export const recover = command({
   name: 'recover',
@@ -84,21 +66,20 @@ export const recover = command({
   input: {
     dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
     backup: option('--backup <file>', "a file from 'quorate backup'; '-' reads standard input", text),
-    load: option('--load <module...>', "a module that exports the mesh's state machines as 'machines'", words),
+    load: machineModules,
+    encryptionKeyFile,
   },
   isOffline: true,
-  async run({ dataDir, backup: file, load: paths = [] }, { terminal, interrupted, json }) {
+  async run(options, { terminal, interrupted, json }) {
+    const { dataDir, backup: file } = options;
     const { recoverDataDir } = await import('../../admin.ts');
-    const machines = (await Promise.all(paths.map(load))).flatMap((module) => module.machines ?? []);
-    const { id, mesh, zone, group, asOf, losses } = await (file === undefined
-      ? recoverDataDir(dataDir, { machines })
-      : asFile(file, { terminal, interrupted }, (path) => recoverDataDir(dataDir, { machines, backup: path })));
-    const state =
-      asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
+    const settings = { machines: await machinesIn(options.load), ...keyIn(options.encryptionKeyFile) };
+    const recovered = await (file === undefined
+      ? recoverDataDir(dataDir, settings)
+      : asFile(file, { terminal, interrupted }, (path) => recoverDataDir(dataDir, { ...settings, backup: path })));
+    const { id, mesh, zone, group, asOf, losses } = recovered;
     const lines = [
-      `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
-      ...losses.map(lossLine),
-      `Start it first, with its usual addresses and keys: ${startLine(dataDir, mesh, zone)}`,
+      ...describeRecovery(dataDir, recovered, options),
       'When it runs, start the other hosts, with empty disks or those that they have. Do not recover them too.',
     ];
     terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
@@ -106,7 +87,25 @@ export const recover = command({
   },
 });
 
-function startLine(dataDir: string, mesh: string | undefined, zone: string | undefined): string {
-  const known = { mesh: mesh ?? 'default', zone, hybrid: zone !== undefined };
-  return [...upWords(known), '--data-dir', quote(dataDir)].join(' ');
+/** The flags that the start of a restored node repeats. */
+interface StartFlags extends StorageFacts {
+  readonly dataDir?: string | undefined;
+  readonly load?: readonly string[] | undefined;
+}
+
+export function describeRecovery(dataDir: string, node: RecoveredNode, flags: StartFlags): string[] {
+  const { id, group, asOf, losses } = node;
+  const state = asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
+  return [
+    `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
+    ...losses.map(lossLine),
+    `Start it first, with its usual addresses and keys: ${startLine(node, flags)}`,
+  ];
+}
+
+export function startLine({ mesh = 'default', zone }: Pick<RecoveredNode, 'mesh' | 'zone'>, flags: StartFlags): string {
+  const line = [...upWords({ mesh, zone, hybrid: zone !== undefined }), ...storageWords(flags)];
+  if (flags.dataDir !== undefined) line.push('--data-dir', quote(flags.dataDir));
+  if (flags.load !== undefined) line.push('--load', ...flags.load.map(quote));
+  return line.join(' ');
 }

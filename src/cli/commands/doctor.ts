@@ -19,11 +19,13 @@ import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
 import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const input = {
   dataDir: option('--data-dir <dir>', 'check whether a node can start with this data directory', text),
   bootstrap: option('--bootstrap <address...>', 'check whether a node answers there', addresses),
+  encryptionKeyFile,
 };
 
 export const doctor = command({
@@ -46,12 +48,12 @@ export const doctor = command({
 });
 
 async function collect(
-  { dataDir, bootstrap = [] }: Input<typeof input>,
+  { dataDir, bootstrap = [], encryptionKeyFile: keyFile }: Input<typeof input>,
   { terminal, interrupted, json, node: wanted }: CommandContext,
 ): Promise<Finding[]> {
   const node = await findNode(wanted);
   const asked = [
-    ...(dataDir === undefined ? [] : await checkDirectory(dataDir)),
+    ...(dataDir === undefined ? [] : await checkDirectory(dataDir, keyFile)),
     ...(await Promise.all(bootstrap.map((address) => checkAddress(address, interrupted)))),
   ];
   if (isQuorateError(node)) {
@@ -86,11 +88,11 @@ async function findNode(wanted: string | undefined): Promise<NodeChoice | Quorat
   }
 }
 
-async function checkDirectory(dataDir: string): Promise<Finding[]> {
+async function checkDirectory(dataDir: string, keyFile: string | undefined): Promise<Finding[]> {
   const access = checkDataDir(dataDir);
   if (access.some(({ check, level }) => check === 'data' && level === 'fail')) return access;
   const { checkStoredFiles } = await import('../../admin.ts');
-  return [...access, ...(await checkStoredFiles(dataDir))];
+  return [...access, ...(await checkStoredFiles(dataDir, keyIn(keyFile)))];
 }
 
 async function checkRepository(): Promise<readonly Finding[]> {

@@ -1,11 +1,12 @@
 /**
- * `quorate keygen`: generates a node key or a network key. Secrets go to files with mode 0600, or to standard output.
+ * `quorate keygen`: generates a node, network or encryption key. Secrets go to files with mode 0600, or to standard output.
  */
 import { writeFileSync } from 'node:fs';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { flag, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { command } from '../command.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const founding = `
@@ -21,7 +22,7 @@ usual.`;
 
 export const keygen = command({
   name: 'keygen',
-  summary: 'create a node key or a network key',
+  summary: 'create a node, network or encryption key',
   input: {
     dataDir: option(
       '--data-dir <dir>',
@@ -29,33 +30,49 @@ export const keygen = command({
       text,
     ),
     network: option('--network', 'create a pre-shared key; only nodes that have it can connect', flag),
-    out: option('--out <file>', 'write the network key to this new file (mode 0600) instead of printing it', text),
+    encryption: option('--encryption', 'create a key for the data directory, backups and the archive', flag),
+    out: option('--out <file>', 'write the key to this new file (mode 0600) instead of printing it', text),
+    encryptionKeyFile,
   },
   help: founding,
   isOffline: true,
-  check({ network = false, dataDir }) {
-    if (network === (dataDir !== undefined)) {
-      throw new QuorateError('INVALID_ARGUMENT', 'Choose one key: --data-dir for a node, or --network for a mesh.');
+  check({ network, encryption, dataDir, encryptionKeyFile: keyFile }) {
+    if ([network, encryption, dataDir].filter((one) => one !== undefined).length !== 1) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        'Choose one key: --data-dir for a node, --network for a mesh, or --encryption for its data.',
+      );
+    }
+    if (keyFile !== undefined && dataDir === undefined) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        '--encryption-key-file opens a --data-dir. To write a new key, use --out.',
+      );
     }
   },
-  async run({ dataDir, out }, { terminal, json }) {
+  async run({ dataDir, out, network, encryptionKeyFile: keyFile }, { terminal, json }) {
     const print = (facts: object, line: string): void => terminal.out(json ? `${toJson(facts)}\n` : line);
-    if (dataDir === undefined) makeNetworkKey(out, print);
+    if (dataDir === undefined) makeKey(network ? 'network' : 'encryption', out, print);
     else {
       const { ensureNodeKey } = await import('../../admin.ts');
-      const node = await ensureNodeKey(dataDir);
+      const node = await ensureNodeKey(dataDir, keyIn(keyFile));
       print({ node, dataDir }, `${node}\n`);
     }
     return exitCodes.ok;
   },
 });
 
-function makeNetworkKey(out: string | undefined, print: (facts: object, line: string) => void): void {
-  const networkKey = Buffer.from(crypto.getRandomValues(new Uint8Array(32))).toString('hex');
-  if (out === undefined) print({ networkKey }, `${networkKey}\n`);
+function makeKey(
+  kind: 'network' | 'encryption',
+  out: string | undefined,
+  print: (facts: object, line: string) => void,
+): void {
+  const key = Buffer.from(crypto.getRandomValues(new Uint8Array(32))).toString('hex');
+  if (out === undefined) print({ [`${kind}Key`]: key }, `${key}\n`);
   else {
-    writeSecret(out, `${networkKey}\n`);
-    print({ file: out }, `Written to ${out}. Give it to every node: --network-key-file ${out}\n`);
+    writeSecret(out, `${key}\n`);
+    const care = kind === 'encryption' ? 'Keep a copy elsewhere: without it, the data cannot be read.\n' : '';
+    print({ file: out }, `Written to ${out}. Give it to every node: --${kind}-key-file ${out}\n${care}`);
   }
 }
 

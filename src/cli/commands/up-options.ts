@@ -16,7 +16,9 @@ import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/
 import type { Logger, MeshOptions } from '../../index.ts';
 import { anyListenAddress, listenAddress } from '../../integrations/web/sites.ts';
 import { addresses } from '../addresses.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { isStandardInput } from '../input.ts';
+import { period } from '../times.ts';
 
 /** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
 const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
@@ -78,6 +80,14 @@ export const input = {
     'how much the mesh may store, e.g. 50GB (default: a third of the free disk)',
     size,
   ),
+  archive: option(
+    '--archive <url>',
+    'back up continuously to s3://bucket/prefix or a folder (or in QUORATE_ARCHIVE)',
+    text,
+  ),
+  archiveKeep: option('--archive-keep <time>', 'how far back a restore can go (default: 7d)', period),
+  coldAfter: option('--cold-after <time>', "when unused large values leave the disk (default: 1h), or 'never'", period),
+  encryptionKeyFile,
   echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
     '--load <module...>',
@@ -131,10 +141,13 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
   const discover = options.ephemeral ? false : undefined;
   const { networkKeyFile: keyFile } = options;
   const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
+  const archive = given({ url: options.archive, keepMs: options.archiveKeep, coldAfterMs: options.coldAfter });
   return {
     mode: options.hybrid ? 'hybrid' : 'cluster',
     logger,
     logLevel: options.log ?? 'warn',
+    ...(Object.keys(archive).length > 0 && { archive }),
+    ...keyIn(options.encryptionKeyFile),
     ...given({ ...chosen, discover, networkKey, coordination: given(coordination) }),
   } as MeshOptions;
 }

@@ -1,4 +1,5 @@
 import { QuorateError } from '../../base/errors.ts';
+import { printable } from '../../base/reporting/printable.ts';
 import { toJson } from '../../control/json.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
 import { invocation, isLoopback, joinLine } from '../../control/shell/join-line.ts';
@@ -54,12 +55,11 @@ export function announce(
   { control, web }: { readonly control: string | undefined; readonly web: readonly SiteServer[] },
   { terminal, json }: Pick<CommandContext, 'terminal' | 'json'>,
 ): void {
-  const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable } = mesh.status();
+  const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable, coordination } = mesh.status();
   const hasNetworkKey = options.networkKeyFile !== undefined || Boolean(process.env[networkKeyVariable]);
   const join = joinLine({
+    ...options,
     mesh: meshName,
-    zone: options.zone,
-    hybrid: options.hybrid,
     addresses,
     discoverable,
     networkKeyFile: options.networkKeyFile,
@@ -92,6 +92,8 @@ export function announce(
   row('mesh', `${meshName}${hasNetworkKey ? ' (with a pre-shared key)' : ''}`);
   row('zone', zone);
   row('identity', dataDir === undefined ? 'new; gone when it stops (--data-dir keeps one)' : `kept in ${dataDir}`);
+  const archive = (coordination.zone ?? coordination).archive?.location;
+  if (archive !== undefined) row('archive', printable(archive));
   for (const address of addresses) row('address', address);
   for (const { address, page, path } of web) row(page === undefined ? 'web' : 'page', page ?? `${address}${path}`);
   if (http !== undefined) row('api', `${http.url} (its token is in ${http.tokenIn})`);

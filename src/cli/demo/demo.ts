@@ -143,6 +143,7 @@ class Demo {
     const mesh = await createMesh({
       mode: 'cluster',
       discover: false,
+      archive: false,
       mesh: name,
       name: 'coordinator',
       zone: zones[0] as string,

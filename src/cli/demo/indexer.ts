@@ -16,6 +16,7 @@ process.once('disconnect', () => void leave().finally(() => process.exit(0)));
 const mesh = await createMesh({
   mode: 'cluster',
   discover: false,
+  archive: false,
   mesh: settings.mesh,
   name: settings.name,
   zone: settings.zone,

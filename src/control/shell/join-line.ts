@@ -25,7 +25,34 @@ export function upWords({ mesh, zone, hybrid }: MeshFacts, command = invocation(
   return words;
 }
 
-export interface JoinFacts extends MeshFacts {
+export interface StorageFacts {
+  readonly archive?: string | undefined;
+  readonly archiveKeep?: number | undefined;
+  readonly coldAfter?: number | undefined;
+  readonly encryptionKeyFile?: string | undefined;
+}
+
+/** Returns the flags that every node needs that may become a validator. */
+export function storageWords({ archive, archiveKeep, coldAfter, encryptionKeyFile }: StorageFacts): string[] {
+  const flags = {
+    '--archive': archive,
+    '--archive-keep': periodWord(archiveKeep),
+    '--cold-after': periodWord(coldAfter),
+    '--encryption-key-file': encryptionKeyFile,
+  };
+  return Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [flag, quote(value)]));
+}
+
+/** The units in which a length of time is typed, in milliseconds. */
+export const unitMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 };
+
+function periodWord(ms: number | undefined): string | undefined {
+  if (ms === undefined) return undefined;
+  const unit = Object.entries(unitMs).find(([, length]) => ms % length === 0);
+  return unit === undefined ? 'never' : `${ms / unit[1]}${unit[0]}`;
+}
+
+export interface JoinFacts extends MeshFacts, StorageFacts {
   /** The addresses of the node to join through. The best one is chosen. */
   readonly addresses: readonly string[];
   /** Whether other nodes on this machine discover the node automatically. */
@@ -46,6 +73,7 @@ export function joinLine(facts: JoinFacts, command = invocation()): string | und
   const words = upWords(facts, command);
   if (reached !== undefined || !facts.discoverable) words.push('--bootstrap', address);
   if (facts.networkKeyFile !== undefined) words.push('--network-key-file', quote(facts.networkKeyFile));
+  words.push(...storageWords(facts));
   if (facts.load !== undefined && facts.load.length > 0) words.push('--load', ...facts.load.map(quote));
   const secret = facts.hasNetworkKey && facts.networkKeyFile === undefined ? 'QUORATE_NETWORK_KEY=… ' : '';
   return `${secret}${words.join(' ')}`;

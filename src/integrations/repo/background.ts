@@ -240,7 +240,8 @@ export class Background {
     const program = [...process.execArgv, process.argv[1] as string];
     const child = spawn(process.execPath, [...program, ...own, ...optionsOf(joining)], {
       cwd: this.folder,
-      env: { ...process.env, QUORATE_MCP_SECRET: secret },
+      // An archive in this shell's variables is that of the user's application.
+      env: { ...process.env, QUORATE_MCP_SECRET: secret, QUORATE_ARCHIVE: '' },
       stdio: ['ignore', 'ignore', log],
       detached: true,
       windowsHide: true,

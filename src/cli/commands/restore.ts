@@ -1,0 +1,122 @@
+/** `quorate restore` creates a data directory from a backup file, or from any point in an archive. */
+import { resolve } from 'node:path';
+import type { ArchivedGroup as Part } from '../../admin.ts';
+import { custom } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { printableLines } from '../../base/reporting/printable.ts';
+import { argument, flag, oneOf, option, text } from '../../control/field.ts';
+import { toJson } from '../../control/json.ts';
+import { given, type Input } from '../../control/operation.ts';
+import { problemWithArchiveUrl } from '../../storage/archive-url.ts';
+import { type CommandContext, command } from '../command.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
+import { exitCodes } from '../exit-codes.ts';
+import { asFile } from '../input.ts';
+import { moment } from '../times.ts';
+import { describeRecovery, machineModules, machinesIn, startLine } from './backup.ts';
+
+const ofArchive = {
+  list: option('--list', 'only show the meshes in the archive, and the times that can be restored', flag),
+  at: option('--at <time>', 'the point to restore, such as 2026-03-01T09:00Z (default: the latest)', moment),
+  mesh: option('--mesh <name>', 'the mesh to restore, if the archive has several', text),
+  group: option('--group <id>', 'the group of validators to restore, as --list shows it', text),
+  full: option('--full', 'also download all large values, so that the mesh does not need the archive', flag),
+  load: machineModules,
+};
+
+const input = {
+  file: argument('[file]', "a file from 'quorate backup'; '-' reads standard input", text),
+  dataDir: option('--data-dir <dir>', "the directory to create (default with --from: where 'quorate up' looks)", text),
+  validator: option(
+    '--validator <alone|new>',
+    "required for the file of a validator. 'alone': it is the only one, and continues from the backup. 'new': there are others, and it gets a new identity",
+    oneOf('alone', 'new'),
+  ),
+  from: option('--from <url>', 'restore the mesh from this archive: s3://bucket/prefix, or a folder', {
+    ...text,
+    schema: custom<string>(problemWithArchiveUrl),
+  }),
+  ...ofArchive,
+  encryptionKeyFile,
+};
+type Options = Input<typeof input>;
+
+const wrong = (message: string): QuorateError => new QuorateError('INVALID_ARGUMENT', message);
+
+export const restore = command({
+  name: 'restore',
+  summary: 'restore from a backup or an archive',
+  input,
+  isOffline: true,
+  async run(options, context) {
+    const { file, from, validator, list } = options;
+    if (from === undefined) await fromFile(options, context);
+    else if (file !== undefined) throw wrong('Choose one source: a backup file, or an archive with --from.');
+    else if (validator !== undefined) throw wrong('--validator is for a backup file. Leave it out with --from.');
+    else await (list ? listParts : fromArchive)(from, options, context);
+    return exitCodes.ok;
+  },
+});
+
+async function fromFile(options: Options, { terminal, interrupted, json }: CommandContext): Promise<void> {
+  const { file, dataDir, validator, encryptionKeyFile: keyFile } = options;
+  if (file === undefined || file.startsWith('s3://')) throw wrong('Name a backup file, or an archive with --from.');
+  const stray = Object.keys(ofArchive).find((name) => options[name as keyof Options] !== undefined);
+  if (stray !== undefined) throw wrong(`--${stray} is for an archive, and needs --from in place of the file.`);
+  if (dataDir === undefined) throw wrong('A backup file needs the directory to create: add --data-dir DIR.');
+  const { restoreDataDir } = await import('../../admin.ts');
+  const { id, mesh, zone } = await asFile(file, { terminal, interrupted }, (path) =>
+    restoreDataDir(path, dataDir, { ...given({ validator }), ...keyIn(keyFile) }),
+  );
+  const start = startLine({ mesh, zone }, options);
+  const elsewhere = mesh === undefined ? ' Add --mesh if it was in a mesh other than the default one.' : '';
+  const text = `${dataDir} is node ${id} now. Start it: ${start}${elsewhere}\nA program uses it with dataDir: ${JSON.stringify(resolve(dataDir))}.`;
+  terminal.out(json ? `${toJson({ node: id, dataDir, mesh, zone })}\n` : `${text}\n`);
+}
+
+async function fromArchive(url: string, options: Options, { terminal, json }: CommandContext): Promise<void> {
+  const { listArchive, restoreFromArchive, vacantDataDir } = await import('../../admin.ts');
+  const [key, machines] = [keyIn(options.encryptionKeyFile), await machinesIn(options.load)];
+  let { dataDir, mesh: name } = options;
+  if (dataDir === undefined) {
+    name = onlyMesh(url, chosen(url, await listArchive(url, key), options));
+    dataDir = await vacantDataDir(...name.split('/'));
+  }
+  const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full });
+  const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines });
+  const { id, mesh, zone, group, asOf, losses } = restored;
+  const lines = [
+    ...describeRecovery(dataDir, restored, { ...options, archive: url }),
+    `A program needs the same archive${options.dataDir === undefined ? '' : `, and dataDir: ${JSON.stringify(resolve(dataDir))}`}.`,
+    'When it runs, start the other hosts with empty data directories. Do not restore them too.',
+  ];
+  terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
+}
+
+async function listParts(url: string, options: Options, { terminal, json }: CommandContext): Promise<void> {
+  const { listArchive } = await import('../../admin.ts');
+  const parts = chosen(url, await listArchive(url, keyIn(options.encryptionKeyFile)), options);
+  for (const part of parts) terminal.out(`${json ? toJson(part) : describe(part)}\n`);
+}
+
+function describe({ mesh, group, earliest, latest, failure }: Part): string {
+  const times = failure ?? `${new Date(earliest).toISOString()} to ${new Date(latest).toISOString()}`;
+  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}: ${times}`);
+}
+
+/** Returns the parts that the flags select. Throws `NOT_FOUND` if there is none. */
+function chosen(url: string, all: readonly Part[], { mesh, group = '' }: Options): Part[] {
+  const parts = all.filter((part) => part.mesh === (mesh ?? part.mesh) && part.group.startsWith(group));
+  if (parts.length > 0) return parts;
+  const message =
+    all.length === 0
+      ? `There is no archive in ${url}. Give exactly the URL that the mesh had.`
+      : `${url} has no such mesh or group. It has:\n${all.map(describe).join('\n')}`;
+  throw new QuorateError('NOT_FOUND', message, { location: url });
+}
+
+function onlyMesh(url: string, parts: readonly Part[]): string {
+  const [name, other] = new Set(parts.map(({ mesh }) => mesh));
+  if (name !== undefined && other === undefined) return name;
+  throw wrong(`${url} has several meshes. Choose one with --mesh:\n${parts.map(describe).join('\n')}`);
+}
