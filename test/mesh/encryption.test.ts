@@ -1,8 +1,9 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { backupDataDir, checkStoredFiles, ensureNodeKey, restoreDataDir } from '../../src/admin.ts';
+import { backupDataDir, checkStoredFiles, ensureNodeKey, recoverDataDir, restoreDataDir } from '../../src/admin.ts';
 import type { AgentContext, Mesh, MeshOptions } from '../../src/index.ts';
+import { restoreFromArchive } from '../../src/node/backup/from-archive.ts';
 import { hashOf } from '../../src/storage/chunk-store.ts';
 import { filesIn, filesWith } from '../node/files/plain-text.ts';
 import { directory, failure, meet, node } from './mesh-nodes.ts';
@@ -88,6 +89,25 @@ it('writes no known text to a file or a backup, and brings it all back', async (
   await restoreDataDir(backup, restored, { validator: 'alone', encryptionKey: [next, key] });
   await checkAndStop(await start(restored, next));
   expect(readable(folder)).toEqual([]);
+});
+
+it('recovers from a directory, a backup and an archive into encrypted directories', async () => {
+  const folder = await directory();
+  const path = (name: string): string => join(folder, name);
+  const mesh = await start(path('node'), key, { archive: path('archive'), coordination: { validators: ['self'] } });
+  await fill(mesh);
+  await mesh.stop();
+  const options = { encryptionKey: key };
+  await backupDataDir(path('node'), path('backup'), options);
+  await failure(recoverDataDir(path('node')), 'KEY_INVALID');
+  await recoverDataDir(path('node'), options);
+  await recoverDataDir(path('of backup'), { ...options, backup: path('backup') });
+  await restoreFromArchive(path('archive'), path('of archive'), { ...options, full: true });
+  expect(readable(folder)).toEqual([]);
+  for (const name of ['node', 'of backup', 'of archive']) {
+    await using again = await start(path(name), key);
+    expect((await again.coordination.map<string>('values').get('large'))?.value === large).toBe(true);
+  }
 });
 
 it('encrypts a directory that has all those texts, and changes its key', async () => {

@@ -18,12 +18,12 @@ import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { isDamage } from '../../storage/chunk-store.ts';
 import { lockDataDir, namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
-import { cipherOfDirectory, readDirectoryKey } from '../../storage/encryption/directory-key.ts';
+import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { identityIn } from '../../storage/key-file.ts';
 import { createWhole, ifThere, unusable, whyOfDisk } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
-import { openDataDir } from '../files/open-data-dir.ts';
+import { openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
@@ -145,8 +145,7 @@ export async function restoreDataDir(
     if ((await namesInDataDir(dataDir)).some(isKept)) {
       throw new Error('a node has run there already. Choose a new directory');
     }
-    await readDirectoryKey(dataDir, keys);
-    const cipher = keys && (await openDataDir(dataDir, keys));
+    const cipher = await openNewDataDir(dataDir, keys);
     await restoreStores(file, data, dataDir, isNew, cipher);
     // Write the key last, so that an interrupted restore leaves no usable node.
     const names = Object.keys(files).toSorted((a, b) => Number(a === keyName) - Number(b === keyName));

@@ -21,12 +21,13 @@ import { dataPartsOf } from '../../protocols/coordination/values/tree-walk.ts';
 import { ValueStore } from '../../protocols/coordination/values/value-store.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import type { ChunkStore, Hash } from '../../storage/chunk-store.ts';
-import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
+import { lockDataDir } from '../../storage/data-dir.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { openNewDataDir } from '../files/open-data-dir.ts';
 import { storeFile } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { chooseGroup, failureOf, groupsIn, iso } from './archived-groups.ts';
@@ -151,12 +152,13 @@ async function restore(
   const lock = await lockDataDir(dataDir);
   try {
     await requireNoNode(dataDir);
+    const cipher = await openNewDataDir(dataDir, readEncryptionKeys(options.encryptionKey));
     const founder = createIdentity();
     const next = defineGroup(former.name, [founder.id], 0);
     await using stores = new NewStores();
     const paths = new Map<string, string>();
     for (const name of ['rows', 'values'] as const) paths.set(name, await storeFile(dataDir, next, name));
-    await stores.fill({ batches: [] }, paths);
+    await stores.fill({ batches: [] }, paths, cipher);
     const tree = new RowTree(stores.get('rows'));
     const { machine, state, envelopes, gapUntil } = await replayArchive({
       part,
@@ -171,14 +173,13 @@ async function restore(
     const homes = await blocksOf(archive, recovery.definition.recovers);
     const missing = await countMissing(machine.values, homes, full ? stores.get('values') : undefined);
     await stores.keep();
-    await checkLayout(dataDir);
-    await writeGroup(dataDir, '', recovery, {});
+    await writeGroup(dataDir, '', recovery, {}, cipher);
     await replaceWhole(
       join(dataDir, feedsName),
-      Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one))]),
+      Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]),
     );
     // The key comes last, so the same command works again after an interruption.
-    await replaceIdentity(dataDir, founder);
+    await replaceIdentity(dataDir, founder, cipher);
     const losses = [
       ...(missing > 0 ? [`the archive lacks ${missing} of the large values in use`] : []),
       ...(gapUntil === undefined ? [] : [`the archive has no points between ${iso(state.time)} and ${iso(gapUntil)}`]),

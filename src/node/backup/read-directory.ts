@@ -95,6 +95,8 @@ class DirectoryReader {
   }
 
   #keep(name: string, content: Uint8Array): void {
+    // A recovery replaces the node's key, which may be damaged.
+    if (name === keyName && this.#options.purpose === 'recovery') return;
     this.files[name] = recode(this.#pathOf(name), content, { from: this.#options.cipher });
   }
 

@@ -10,7 +10,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { joinedIn } from '../../migrate/joined-folder.ts';
-import { migrateFiles, withMachineForLog } from '../../migrate/load.ts';
+import { withMachineForLog } from '../../migrate/load.ts';
 import {
   defineGroup,
   encodeDefinition,
@@ -23,10 +23,14 @@ import { asStateMachine } from '../../protocols/coordination/primitives/state-ma
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { removeChunkFile } from '../../storage/chunk-file.ts';
-import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
+import { lockDataDir } from '../../storage/data-dir.ts';
+import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { openDataDir, openNewDataDir } from '../files/open-data-dir.ts';
+import { recode } from '../files/recode.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { hasIdentity, nodesIn } from '../site/site-root.ts';
@@ -38,7 +42,7 @@ import { groupInFiles, type NodeData, type NodeFiles, ownStores } from './node-d
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, countColdValues, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
 
-export interface RecoverOptions {
+export interface RecoverOptions extends EncryptionOptions {
   /** A file from `backupDataDir`. The directory must then hold no node. Default: the directory's own data. */
   readonly backup?: string;
   /** The state machines that the mesh runs, as in `coordination.machines`. Default none. */
@@ -62,6 +66,7 @@ export const machinesArgument = v.optional(
 const recoverArguments = v.object({
   backup: v.optional(v.string('must be a path')),
   machines: machinesArgument,
+  encryptionKey: encryptionKeyArgument,
 });
 
 /** Agreed time may be ahead of a correct clock by seconds, but not by this many milliseconds. */
@@ -72,35 +77,35 @@ const maxAheadMs = 3_600_000;
  * The node gets a new identity. What was agreed without it, or after the backup, is lost. Fencing tokens keep rising.
  *
  * Use it on one node only, and only if the other validators are lost for good. Other nodes follow the new group.
- * Throws `INVALID_ARGUMENT` if the node was not a validator, `STATE_MACHINE_MISSING`, `DATA_DIR_LOCKED` and
- * `DATA_DIR_UNUSABLE`.
+ * Throws `INVALID_ARGUMENT` if the node was not a validator, `STATE_MACHINE_MISSING`, `DATA_DIR_LOCKED`,
+ * `KEY_INVALID` and `DATA_DIR_UNUSABLE`.
  *
  * @example
  * await recoverDataDir('./node-1', { backup: '/mnt/backup/node-1' });
  */
 export async function recoverDataDir(dataDir: string, options: RecoverOptions = {}): Promise<RecoveredNode> {
   const { backup, machines } = checkCall('recoverDataDir', recoverArguments, options);
-  await using backedUp = backup === undefined ? undefined : await openBackup(backup);
+  const keys = readEncryptionKeys(options.encryptionKey);
+  await using backedUp = backup === undefined ? undefined : await openBackup(backup, keys);
   if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
   const lock = await lockDataDir(dataDir);
   try {
     if (backedUp !== undefined) await requireNoNode(dataDir);
-    await migrateFiles(dataDir);
+    const cipher = await (backedUp ? openNewDataDir : openDataDir)(dataDir, keys);
     const losses: string[] = [];
     const onLoss = (what: string): void => void losses.push(what);
-    await using own = backedUp ? undefined : await openDirectory(dataDir, { purpose: 'recovery', onLoss });
+    await using own = backedUp ? undefined : await openDirectory(dataDir, { purpose: 'recovery', onLoss, cipher });
     const data = backedUp ?? (own as NodeData);
     const { files } = data;
     const founder = createIdentity();
-    const groups = await recoverGroups(data, { dataDir, backup, founder, machines, onLoss });
-    if (backedUp !== undefined) await checkLayout(dataDir);
+    const groups = await recoverGroups(data, { dataDir, backup, founder, machines, onLoss, cipher });
     for (const folder of folders) {
-      await writeGroup(dataDir, folder, groups.find((group) => group.folder === folder)?.recovery, files);
+      await writeGroup(dataDir, folder, groups.find((group) => group.folder === folder)?.recovery, files, cipher);
     }
     const feeds = backedUp?.files[feedsName];
-    if (feeds !== undefined) await replaceWhole(join(dataDir, feedsName), feeds);
+    if (feeds !== undefined) await replaceWhole(join(dataDir, feedsName), recode(feedsName, feeds, { to: cipher }));
     // The key comes last. After an interruption, the same command finds the same state again.
-    await replaceIdentity(dataDir, founder);
+    await replaceIdentity(dataDir, founder, cipher);
     for (const { log } of own === undefined ? [] : groups) {
       for (const copied of [log.rows, log.values]) await removeChunkFile(join(dataDir, copied));
     }
@@ -118,6 +123,7 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
 const folders = ['', 'mesh/'];
 
 interface Plan {
+  readonly cipher: Cipher | undefined;
   readonly dataDir: string;
   readonly backup: string | undefined;
   readonly founder: Identity;
@@ -152,7 +158,7 @@ async function recoverGroups(data: NodeData, plan: Plan): Promise<RecoveredGroup
       paths.set(log[name], await storeFile(join(dataDir, folder), next, name));
   }
   await using stores = new NewStores();
-  await stores.fill(data, paths);
+  await stores.fill(data, paths, plan.cipher);
   const recovered: RecoveredGroup[] = [];
   for (const group of groups) recovered.push({ ...group, recovery: await recoverFrom(group, stores, plan) });
   await stores.keep();
@@ -207,12 +213,13 @@ export async function writeGroup(
   folder: string,
   recovery: Recovery | undefined,
   files: NodeFiles,
+  cipher: Cipher | undefined,
 ): Promise<void> {
   const definition = recovery?.definition ?? groupInFiles(files, folder + memoryFile);
   if (definition === undefined) return;
   const directory = join(dataDir, folder);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const { openLog, memory } = validatorFiles(directory, true);
+  const { openLog, memory } = validatorFiles(directory, true, cipher);
   if (recovery !== undefined) {
     const log = await openLog(definition);
     const written = new Promise((onDurable, onFailed) => log.listen({ onDurable, onFailed }));

@@ -41,3 +41,9 @@ export async function openDataDir(
     throw unusable(dataDir, error);
   }
 }
+
+/** For a directory that a restore fills. Without keys it writes nothing, so a failed restore leaves nothing behind. */
+export async function openNewDataDir(dataDir: string, keys: EncryptionKeys | undefined): Promise<Cipher | undefined> {
+  await readDirectoryKey(dataDir, keys);
+  return keys && openDataDir(dataDir, keys);
+}
