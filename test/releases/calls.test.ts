@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import * as today from '../../src/index.ts';
-import { addressOf, meet, quiet } from '../mesh/mesh-nodes.ts';
+import { addressOf, directory, meet, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Answer } from '../values.ts';
 import { releasedPackage } from './releases.ts';
@@ -52,6 +52,19 @@ each('large messages, extended values and streams in lanes reach the %s node, an
   expect((await caller.call<Answer>('echo', new Answer('there and back'))).text).toBe('there and back');
   const streams = Array.from({ length: 40 }, () => Array.fromAsync(caller.stream('waits', null)));
   expect((await Promise.all(streams)).flat()).toEqual(Array(40).fill('done'));
+});
+
+it('a released member reads a value that is only in the archive', async () => {
+  const archive = { url: await directory(), coldAfterMs: 1_000 };
+  const { host, caller } = await mixed('present', {
+    archive,
+    dataDir: await directory(),
+    coordination: { validators: ['self'] },
+  });
+  const value = 'cold '.repeat(20_000);
+  await host.coordination.map('m').set('k', value);
+  await pollUntil(() => host.coordination.status().coldBytes !== undefined);
+  expect(await caller.coordination.map('m').get('k')).toMatchObject({ value });
 });
 
 each('the errors of the %s node are understood', async (version) => {
