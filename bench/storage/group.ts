@@ -22,7 +22,7 @@ export class Validator {
   readonly #flags: string[];
   #process: ChildProcess | undefined;
 
-  private constructor(id: NodeId, dataDir: string, port: number, flags: string[]) {
+  constructor(id: NodeId, dataDir: string, port: number, flags: string[]) {
     this.#flags = flags;
     this.id = id;
     this.dataDir = dataDir;
@@ -33,10 +33,11 @@ export class Validator {
     return new Validator(await ensureNodeKey(dataDir), dataDir, await freePort(), flags);
   }
 
-  async start(founders: readonly Validator[]): Promise<void> {
+  async start(founders: readonly Validator[], more: MeshOptions = {}): Promise<void> {
     const named = founders.includes(this) && { validators: founders.map(({ id }) => id), f: 0 };
     const options: MeshOptions = {
       ...common,
+      ...more,
       dataDir: this.dataDir,
       listen: [this.address],
       bootstrap: founders.filter((one) => one !== this).map(({ address }) => address),

@@ -5,6 +5,7 @@ import { argument, flag, option, requiredOption, text, words } from '../../contr
 import { toJson } from '../../control/json.ts';
 import { quote, type StorageFacts, storageWords, upWords } from '../../control/shell/join-line.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
+import { plural } from '../../control/text.ts';
 import { command } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -28,9 +29,21 @@ export const backup = command({
     const path = dataDir ?? (await askDataDir(node));
     const { backupDataDir } = await import('../../admin.ts');
     const losses: string[] = [];
-    await backupDataDir(path, file, { ...keyIn(keyFile), ...(incomplete && { onLoss: (what) => losses.push(what) }) });
+    let coldValues: number | undefined;
+    const onCold = (count: number): void => {
+      coldValues = count;
+    };
+    await backupDataDir(path, file, {
+      onCold,
+      ...keyIn(keyFile),
+      ...(incomplete && { onLoss: (what) => losses.push(what) }),
+    });
     const lines = [`Backed up ${path} to ${file}. Keep it secret.`, ...losses.map(lossLine)];
-    terminal.out(`${json ? toJson({ file, dataDir: path, ...(incomplete && { losses }) }) : lines.join('\n')}\n`);
+    if (coldValues !== undefined)
+      lines.push(`It needs the archive too, which has ${plural(coldValues, 'cold value')}.`);
+    terminal.out(
+      `${json ? toJson({ file, dataDir: path, ...(coldValues && { coldValues }), ...(incomplete && { losses }) }) : lines.join('\n')}\n`,
+    );
     return exitCodes.ok;
   },
 });

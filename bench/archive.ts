@@ -1,0 +1,54 @@
+/**
+ * An encrypted archive on SeaweedFS: its cost, its lag, cold states, and a restore after all disks are lost.
+ * `npm run bench -- archive [--gb 10] [--validators 3] [--stateMB 1] [--rounds 4] [--seconds 5] [--json]`
+ */
+import { randomBytes } from 'node:crypto';
+import { rmSync } from 'node:fs';
+import { startSeaweed } from '../test/storage/objects/seaweed.ts';
+import { Cluster, prepareFolder, progress } from './archive/cluster.ts';
+import { fill, wakeTimes } from './archive/states.ts';
+import { killUnderLoad, throughputFigures } from './archive/writes.ts';
+import { benchArguments, quantile, report } from './harness.ts';
+
+const { json, gb, validators, stateMB, rounds, seconds } = benchArguments({
+  gb: 10,
+  validators: 3,
+  stateMB: 1,
+  rounds: 4,
+  seconds: 5,
+});
+
+const folder = await prepareFolder();
+const seaweed = await startSeaweed();
+await using _store = { [Symbol.asyncDispose]: seaweed.stop };
+// Gigabytes must not stay behind after Ctrl-C either.
+process.on('exit', () => rmSync(seaweed.directory, { recursive: true, force: true, maxRetries: 5 }));
+Object.assign(process.env, seaweed.env);
+const archive = { url: `${seaweed.url}/bench`, coldAfterMs: 2_000 };
+const encryptionKey = randomBytes(32).toString('hex');
+
+await using plain = await Cluster.start(folder, validators, { mesh: 'plain', archive: false });
+await using cluster = await Cluster.start(folder, validators, { mesh: 'archived', archive, encryptionKey });
+const throughput = await throughputFigures(plain, cluster, rounds, seconds);
+progress('throughput', throughput);
+await plain.destroy();
+
+const { hashes, ...stored } = await fill(cluster, gb, stateMB);
+progress('stored', stored);
+// A new host has nothing in its caches.
+await cluster.rejoin();
+const wakes = await wakeTimes(cluster.mesh, hashes, 100);
+const cold = { coldWakeP50Ms: quantile(wakes, 0.5), coldWakeP99Ms: quantile(wakes, 0.99) };
+progress('wakes', cold);
+
+const check = await killUnderLoad(cluster);
+const began = performance.now();
+await cluster.restore(archive.url, encryptionKey);
+const restoreReadyS = (performance.now() - began) / 1_000;
+progress('restored', { restoreReadyS });
+await cluster.rejoin();
+const lostMs = await check(cluster.mesh);
+progress('checked the writes', { lostMs });
+await wakeTimes(cluster.mesh, hashes, 20);
+await cluster.destroy();
+report('archive', { ...stored, ...throughput, ...cold, restoreReadyS, lostMs }, json);
