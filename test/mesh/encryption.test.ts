@@ -7,6 +7,7 @@ import { restoreFromArchive } from '../../src/node/backup/from-archive.ts';
 import { hashOf } from '../../src/storage/chunk-store.ts';
 import { filesIn, filesWith } from '../node/files/plain-text.ts';
 import { directory, failure, meet, node } from './mesh-nodes.ts';
+import { pollUntil } from './poll.ts';
 
 const [key, next] = ['a'.repeat(64), 'b'.repeat(64)];
 const large = Array.from({ length: 20_000 }, (_, index) => `secret-large ${index}`).join();
@@ -96,6 +97,7 @@ it('recovers from a directory, a backup and an archive into encrypted directorie
   const path = (name: string): string => join(folder, name);
   const mesh = await start(path('node'), key, { archive: path('archive'), coordination: { validators: ['self'] } });
   await fill(mesh);
+  await pollUntil(() => mesh.coordination.status().archive?.lagMs === 0);
   await mesh.stop();
   const options = { encryptionKey: key };
   await backupDataDir(path('node'), path('backup'), options);
