@@ -1,0 +1,14 @@
+/** What each node of archive.test.ts loads. */
+import type { AgentContext, Mesh } from 'quorate';
+
+export default async function load(mesh: Mesh): Promise<void> {
+  const note = ({ state, save }: AgentContext<string>) => ({ write: (text: string) => save(text), read: () => state });
+  mesh.agents.define('user', note, { idleMs: 100 });
+  mesh.agents.define('keeper', note);
+  // Answers with the time before which this validator says that the archive has everything.
+  await mesh.registry.register(`archived/${mesh.id}`, () => {
+    const now = Date.now();
+    const { lagMs = now, earliest } = mesh.status().coordination.archive ?? {};
+    return earliest === undefined ? 0 : now - lagMs;
+  });
+}
