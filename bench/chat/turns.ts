@@ -101,7 +101,12 @@ export async function measureTurns(samples: number): Promise<Readonly<Record<str
     long.push(await turnAfter(1_000 + n, 'long'));
     storedBytes += (await usedBytes()) - before;
   }
+  const [users, turnsEach] = [Array.from({ length: 64 }, (_, n) => `user-${n}`), 10];
+  const began = performance.now();
+  await Promise.all(users.map((key) => inParallel(turnsEach, 1, () => turn(chats, key))));
+  await ended();
   return {
+    turnsPerSec: (users.length * turnsEach * 1_000) / (performance.now() - began),
     turnMsAt10: median(short, 'rest'),
     turnMsAt1000: median(long, 'rest'),
     promptMsAt10: median(short, 'prompt'),
