@@ -57,7 +57,7 @@ const statuses = ({ archivers }: World) => [...archivers.values()].map((archiver
 const holds = (store: MemoryObjectStore, text: string) =>
   store.objects.values().some(({ content }) => Buffer.from(content).includes(text));
 
-test.each(seeds(3))('seed %i: faults of validators and of the store', { tags: 'large' }, async (seed) => {
+test.each(seeds(3))('seed %i: faults of validators and of the store', async (seed) => {
   const rng = seededRng(seed);
   const keepMs = 60_000;
   const validators = seed % 3 === 0 ? 4 : 3;
@@ -183,7 +183,7 @@ test('an emptied store is filled again', async () => {
   await check(frozen(world.store), world.wallNow() - 5_000);
 });
 
-test('deleted agents leave the store after the retention, and the others stay', { tags: 'large' }, async () => {
+test('deleted agents leave the store after the retention, and the others stay', async () => {
   await using world = await archivedMesh({ nodes: 1 }, { keepMs: 3_600_000 });
   const { agents } = world.nodes[0] as Mesh;
   const factory = ({ save }: AgentContext<unknown>) => ({ keep: (state: unknown) => save(state) });

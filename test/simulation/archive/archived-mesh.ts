@@ -20,7 +20,7 @@ import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 import { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 
 /** Each request waits for `travel`. */
-export function storesOf(store: ObjectStore, travel = async (): Promise<void> => {}): ArchiveStores {
+function storesOf(store: ObjectStore, travel = async (): Promise<void> => {}): ArchiveStores {
   const below = (prefix: string): ObjectStore => {
     const whole = (object: ObjectInfo) => ({ ...object, key: prefix + object.key });
     return {
