@@ -32,14 +32,15 @@ export function localFirst(
   local: (hash: Hash) => Uint8Array | undefined,
   remote?: FetchChunks,
   signal?: AbortSignal,
+  stepChunks = 1,
 ): FetchChunks {
   function* take(...[hashes, onChunk]: Parameters<FetchChunks>): Sliced<Hash[]> {
     const absent: Hash[] = [];
-    for (const hash of hashes) {
+    for (const [index, hash] of hashes.entries()) {
+      if (index > 0 && index % stepChunks === 0) yield;
       const chunk = local(hash);
       if (chunk === undefined) absent.push(hash);
       else onChunk(hash, chunk);
-      yield;
     }
     return absent;
   }

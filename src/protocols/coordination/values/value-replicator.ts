@@ -6,6 +6,7 @@
  * transfer, an overflow, a failed fetch) is found by a sweep, which compares the machine with the disk. A
  * scrub finds damaged chunks, and a sweep fetches those too.
  */
+
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -16,6 +17,7 @@ import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
 import { keyOf } from './carrier.ts';
+import { listEntries } from './chunk-tree.ts';
 import { ColdMarks } from './cold-marks.ts';
 import { ColdValues } from './cold-values.ts';
 import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
@@ -127,7 +129,8 @@ export class ValueReplicator {
   source(signal: AbortSignal): Supply {
     const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
     const own = (hash: Hash): Uint8Array | undefined => this.#read(() => this.#store.chunk(hash));
-    return { fetch: localFirst(this.#pacer, own, fetch, signal), isExhausted };
+    // A block is one step. Otherwise none could be sent until all that take turns with it are read.
+    return { fetch: localFirst(this.#pacer, own, fetch, signal, listEntries.most), isExhausted };
   }
 
   /** Call it at the start, and whenever the machine's state was replaced. */

@@ -102,23 +102,47 @@ export class ValueStore {
   }
 
   async #fill(reference: ValueReference, fetch: FetchChunks, signal?: AbortSignal): Promise<'whole' | Flaw> {
-    let isMalformed = false;
     // Chunks that are here are read too: they may be damaged, or rescued from a damaged file and not counted yet.
-    const keep: FetchChunks = (hashes, onChunk) =>
-      this.#inBatches(hashes, this.#localFirst(fetch, signal), signal, (hash, chunk) => {
-        const outcome = this.#chunks.put(hash, chunk);
-        if (outcome === 'stored') onChunk(hash, chunk);
-        else if (outcome === 'malformed') isMalformed = true;
-      });
+    const source = this.#localFirst(fetch, signal);
+    // Lists wait for the first batch of data. Stored as they come, each count is written twice, in many small commits.
+    const arrived = new Map<Hash, Uint8Array>();
     // Nothing below the top list is deleted before it.
     using top = this.#chunks.watch(reference.hash);
-    const parts = await dataPartsOf(reference, keep);
-    if (typeof parts !== 'string') await keep([...new Set(parts.map(({ hash }) => hash))], () => {});
+    let isMalformed = false;
+    const take = (hash: Hash, chunk: Uint8Array): void => {
+      if (shapeOf(chunk) === undefined) isMalformed = true;
+      else arrived.set(hash, chunk);
+    };
+    const store = (): Promise<void> => this.#pacer.run(this.#putAll(arrived), signal);
+    const parts = await dataPartsOf(reference, (hashes, onChunk) =>
+      this.#inBatches(hashes, signal, (batch) =>
+        source(batch, (hash, chunk) => {
+          take(hash, chunk);
+          onChunk(hash, chunk);
+        }),
+      ),
+    );
+    const data = typeof parts === 'string' ? [] : [...new Set(parts.map(({ hash }) => hash))];
+    if (data.length === 0) await store();
+    await this.#inBatches(data, signal, (batch) => source(batch, take).finally(store));
     const flaw = typeof parts === 'string' ? parts : await this.#pacer.run(this.#flawOf(parts), signal);
     if (isMalformed || flaw === 'malformed') return 'malformed';
     if (flaw === 'incomplete' || top.wasDeleted) return 'incomplete';
     this.#chunks.markWhole(reference.hash);
     return 'whole';
+  }
+
+  /** Empties `chunks`, in which lists come before their parts. */
+  *#putAll(chunks: Map<Hash, Uint8Array>): Sliced<void> {
+    let counts = 0;
+    for (const [hash, chunk] of chunks) {
+      this.#chunks.put(hash, chunk);
+      counts += 1 + (shapeOf(chunk)?.parts.length ?? 0);
+      if (counts < batchChunks) continue;
+      counts = 0;
+      yield;
+    }
+    chunks.clear();
   }
 
   /**
@@ -148,7 +172,9 @@ export class ValueStore {
 
   /** Fetches the chunks that were found damaged. */
   repair(fetch: FetchChunks, signal?: AbortSignal): Promise<void> {
-    return this.#inBatches([...this.#chunks.damaged], fetch, signal, (hash, chunk) => this.#chunks.put(hash, chunk));
+    return this.#inBatches([...this.#chunks.damaged], signal, (batch) =>
+      fetch(batch, (hash, chunk) => this.#chunks.put(hash, chunk)),
+    );
   }
 
   /** Deletes the damaged chunks that no held value has. A damaged list leaves such parts behind, and nobody can repair them. */
@@ -198,14 +224,13 @@ export class ValueStore {
 
   async #inBatches(
     hashes: readonly Hash[],
-    fetch: FetchChunks,
     signal: AbortSignal | undefined,
-    onChunk: Parameters<FetchChunks>[1],
+    work: (batch: readonly Hash[]) => Promise<unknown>,
   ): Promise<void> {
     for (let at = 0; at < hashes.length; at += batchChunks) {
       if (this.#store.queuedBytes > maxQueuedBytes) await this.#store.flush();
       signal?.throwIfAborted();
-      await fetch(hashes.slice(at, at + batchChunks), onChunk);
+      await work(hashes.slice(at, at + batchChunks));
     }
   }
 }
