@@ -9,6 +9,9 @@ import { blockKey, encodeBlock } from './format.ts';
 import type { LogView } from './log-view.ts';
 import type { ArchivePart } from './part.ts';
 
+/** For each value. Many values cool at once, and their checks must not crowd out the uploads. */
+const checksAtOnce = 2;
+
 export interface ArchivedValuesParts {
   readonly source: ArchiveSource;
   readonly part: ArchivePart;
@@ -61,14 +64,18 @@ export class ArchivedValues implements ValueArchive {
     // The store has checked each upload against its checksum. Only a malicious writer could have sent other bytes.
     const trustsWriter = source.replica().state.group.f === 0;
     let isWhole = blocks.length > 0;
-    await inParallel(blocks, async ({ hash, children }) => {
-      const key = blockKey(hash);
-      if (trustsWriter && (await part.store.stat(key, signal)) !== undefined) return;
-      const stored = await blocksFrom(this.fetcher(signal), ofChunk)(hash);
-      const block = stored ?? (await own(hash));
-      if (block === undefined || block.children.join() !== children.join()) isWhole = false;
-      else if (stored === undefined) await part.store.put(key, encodeBlock([...block.chunks.values()], 0), signal);
-    });
+    await inParallel(
+      blocks,
+      async ({ hash, children }) => {
+        const key = blockKey(hash);
+        if (trustsWriter && (await part.store.stat(key, signal)) !== undefined) return;
+        const stored = await blocksFrom(this.fetcher(signal), ofChunk)(hash);
+        const block = stored ?? (await own(hash));
+        if (block === undefined || block.children.join() !== children.join()) isWhole = false;
+        else if (stored === undefined) await part.store.put(key, encodeBlock([...block.chunks.values()], 0), signal);
+      },
+      checksAtOnce,
+    );
     return isWhole;
   }
 

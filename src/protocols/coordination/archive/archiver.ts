@@ -174,7 +174,7 @@ export class Archiver implements ValidatorArchive {
     if (this.#stopping.signal.aborted) return;
     if (restMs === undefined) {
       // Pinned pages and values would fill the disk during an outage.
-      this.#writer?.dropSnapshot();
+      this.#writer?.dropUploads();
       this.#excusedAt = this.#now;
       this.#checkedAt = -never;
     }
@@ -226,7 +226,7 @@ export class Archiver implements ValidatorArchive {
   }
 
   #resign(): void {
-    this.#writer?.dropSnapshot();
+    this.#writer?.dropUploads();
     this.#writer = undefined;
   }
 

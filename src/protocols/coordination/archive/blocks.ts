@@ -3,6 +3,7 @@
  * node, with its children if those are leaves. So two versions of a tree share most blocks, and a request carries
  * enough to be worth its price.
  */
+import { stopped } from '../../../base/errors.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { ObjectStore } from '../../../storage/objects/object-store.ts';
@@ -12,6 +13,8 @@ import type { FetchChunks } from '../values/tree-walk.ts';
 import { type BlockLinks, blockKey, encodeBlock } from './format.ts';
 
 const requestsAtOnce = 16;
+/** An upload mostly waits: for its chunks, for the store, and for the check of the part's key. */
+export const uploadsAtOnce = 32;
 
 /** Returns the children of a node. Its first byte is its level, which is 0 for a leaf. */
 export type ChildrenOf = (node: Uint8Array) => readonly Hash[];
@@ -74,21 +77,21 @@ export type Uploaded = 'done' | 'later' | 'missing';
 
 export interface RoundParts {
   readonly store: ObjectStore;
-  /** The number of the entry that will list the blocks. */
+  /** The number of the first entry that may list the blocks. */
   readonly number: number;
   readonly has: (hash: Hash) => boolean;
   readonly isLate: () => boolean;
   readonly signal: AbortSignal;
 }
 
-/** The uploads for one entry. A tree that is left unfinished goes on in the next round, with the blocks that it lacks. */
+/** Uploads between two snapshots. A tree that is left unfinished goes on in the next round, with the blocks that it lacks. */
 export class UploadRound {
-  /** Children first. */
+  /** The blocks that no entry lists yet, children first. */
   readonly added: BlockLinks[] = [];
   bytes = 0;
   readonly #parts: RoundParts;
   readonly #begun = new Map<Hash, Promise<Uploaded>>();
-  readonly #requests = new Semaphore(requestsAtOnce);
+  readonly #requests = new Semaphore(uploadsAtOnce);
   readonly #failed = new AbortController();
 
   constructor(parts: RoundParts) {
@@ -98,6 +101,15 @@ export class UploadRound {
   /** Each round adds something, however slow the store is. */
   get isOver(): boolean {
     return this.added.length > 0 && this.#parts.isLate();
+  }
+
+  /** Forgets the first of `added`, which `has` knows now. */
+  onListed(count: number): void {
+    for (const { hash } of this.added.splice(0, count)) this.#begun.delete(hash);
+  }
+
+  stop(): void {
+    this.#failed.abort(stopped());
   }
 
   *whileOpen<T>(items: Iterable<T>): Generator<T, void> {
@@ -111,7 +123,9 @@ export class UploadRound {
     if (this.#parts.has(hash)) return 'done';
     const upload = this.#begun.get(hash) ?? this.#upload(hash, read);
     this.#begun.set(hash, upload);
-    return upload;
+    const outcome = await upload;
+    if (outcome === 'missing') this.#begun.delete(hash);
+    return outcome;
   }
 
   async #upload(hash: Hash, read: ReadBlock): Promise<Uploaded> {
@@ -123,13 +137,19 @@ export class UploadRound {
     });
     if (typeof block === 'string') return block;
     const outcomes = new Set<Uploaded>();
-    await inParallel(block.children, async (child) => outcomes.add(await this.upload(child, read)));
+    await inParallel(
+      block.children,
+      async (child) => outcomes.add(await this.upload(child, read)),
+      Math.min(uploadsAtOnce, block.children.length),
+    );
     if (outcomes.has('missing')) return 'missing';
-    return outcomes.has('later') ? 'later' : this.#inTurn(() => this.#put(hash, block));
+    // It is small, and completes its tree. So it does not queue behind the leaves of later trees.
+    return outcomes.has('later') ? 'later' : this.#put(hash, block);
   }
 
   async #put(hash: Hash, { chunks, children }: Block): Promise<'done'> {
     const { store, number, signal } = this.#parts;
+    this.#failed.signal.throwIfAborted();
     const bytes = encodeBlock([...chunks.values()], number);
     await store.put(blockKey(hash), bytes, signal);
     this.added.push({ hash, children });

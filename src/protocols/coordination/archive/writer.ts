@@ -9,10 +9,12 @@ import { parametersOf } from '../../pbft/state.ts';
 import type { ArchiveSettings, ArchiveSource } from './archive.ts';
 import type { ArchivedValues } from './archived-values.ts';
 import type { Backlog, Decided } from './backlog.ts';
-import { inParallel, UploadRound } from './blocks.ts';
+import { BatchUploads } from './batch-uploads.ts';
+import { type RoundParts, UploadRound } from './blocks.ts';
 import type { FeedBacklog } from './feed-backlog.ts';
 import {
   type ArchivedSnapshot,
+  type BlockLinks,
   type Entry,
   encodeSnapshot,
   entryKey,
@@ -27,8 +29,7 @@ import { SnapshotUpload } from './snapshot-upload.ts';
 
 /** The batches of one entry. */
 export const entryBytes = 4 << 20;
-/** How long a round begins uploads for the log, and then for a snapshot, in milliseconds. */
-const logRoundMs = 600;
+/** How long a round begins uploads for a snapshot, in milliseconds. */
 const snapshotRoundMs = 300;
 /** A longer log is worth a snapshot, because a start and a restore read all of it. */
 const generationBytes = 16 << 20;
@@ -62,6 +63,7 @@ export class ArchiveWriter {
   #snapshot: SnapshotUpload | undefined;
   /** The changes of validators that this writer has proved. Undefined before its first entry. */
   #provedEpochs: number | undefined;
+  #uploads: BatchUploads | undefined;
   #isTicking = false;
 
   constructor(parts: WriterParts) {
@@ -72,30 +74,40 @@ export class ArchiveWriter {
     return this.#snapshot !== undefined;
   }
 
-  dropSnapshot(): void {
+  /** Also due after a snapshot: a block that was written before it, and that it does not list, is garbage. */
+  dropUploads(): void {
+    this.#uploads?.stop();
+    this.#uploads = undefined;
     this.#snapshot = undefined;
     this.#parts.source.pin(undefined);
   }
 
-  /** Uploads for about a second at most, and appends what is ready. */
+  /** Waits for uploads for about a second at most, and appends what is ready. */
   async write(): Promise<Written> {
     const { log, source, feeds } = this.#parts;
     // The others must know before the uploads begin, or they would make them too.
     if (log.author !== source.identity.id && !(await this.#append({}))) return 'displaced';
     this.#planSnapshot();
     const snapshot = this.#snapshot;
-    const [ready, ofLog] = await this.#uploadBatches();
-    const ofSnapshot = this.#round(snapshotRoundMs, ofLog);
-    await snapshot?.advance(ofSnapshot);
-    const blocks = [...ofLog.added, ...ofSnapshot.added];
+    this.#uploads ??= new BatchUploads(this.#parts.values, source.clock, this.#target([]));
+    const uploads = this.#uploads;
+    const ready = await uploads.advance(this.#nextBatches());
+    const [ofLog, isUploading] = [[...uploads.round.added], uploads.isBusy];
+    const end = source.clock.now() + snapshotRoundMs;
+    const ofSnapshot = new UploadRound({ ...this.#target(ofLog), isLate: () => source.clock.now() > end });
+    // Until the log has reached the snapshot, both would upload the same values.
+    if (snapshot !== undefined && (!isUploading || log.seq + ready.length >= snapshot.seq))
+      await snapshot.advance(ofSnapshot);
+    const blocks = [...ofLog, ...ofSnapshot.added];
     if (ready.length > 0 || blocks.length > 0 || Number.isFinite(feeds.since)) {
       for (const { values } of ready) for (const { hash } of values) snapshot?.roots.add(hash);
       if (!(await this.#append({ ...this.#contentOf(ready), blocks }))) return 'displaced';
+      uploads.round.onListed(ofLog.length);
     }
     if (snapshot?.isDone === true && (snapshot.from === undefined || log.seq >= snapshot.seq)) {
       return (await this.#appendSnapshot(snapshot)) ? 'more' : 'displaced';
     }
-    return ofLog.isOver || ofSnapshot.isOver || sizeOf(ready) >= entryBytes ? 'more' : 'rest';
+    return isUploading || ofSnapshot.isOver || sizeOf(ready) >= entryBytes ? 'more' : 'rest';
   }
 
   #planSnapshot(): void {
@@ -105,7 +117,7 @@ export class ArchiveWriter {
     const begun = this.#snapshot;
     // Its uploads are not lost: the next one finds them in the log.
     if (begun !== undefined && !(begun.from === undefined ? backlog.first <= begun.seq + 1 : followsLog))
-      this.dropSnapshot();
+      this.dropUploads();
     if (this.#snapshot !== undefined || (followsLog && !isSnapshotDue(log, time, keepMs))) return;
     // An older checkpoint would keep the entries since then, with all that was deleted meanwhile.
     if (!followsLog || state.log.low >= log.seq) this.#snapshot = new SnapshotUpload({ ...this.#parts, followsLog });
@@ -126,23 +138,20 @@ export class ArchiveWriter {
     }
   }
 
-  #round(ms: number, before?: UploadRound): UploadRound {
-    const { part, log, source, signal } = this.#parts;
-    const end = source.clock.now() + ms;
-    const added = new Set(before?.added.map(({ hash }) => hash));
-    return new UploadRound({
+  /** `listed` are blocks that the same entry lists first. */
+  #target(listed: readonly BlockLinks[]): Omit<RoundParts, 'isLate'> {
+    const { part, log, signal } = this.#parts;
+    const added = new Set(listed.map(({ hash }) => hash));
+    return {
       store: part.store,
       number: log.number + 1,
       has: (hash) => log.blocks.has(hash) || added.has(hash),
-      isLate: () => source.clock.now() > end,
       signal,
-    });
+    };
   }
 
-  /** Returns the next batches whose large values are all in the store. */
-  async #uploadBatches(): Promise<readonly [Decided[], UploadRound]> {
-    const { log, backlog, values } = this.#parts;
-    const round = this.#round(logRoundMs);
+  #nextBatches(): Decided[] {
+    const { log, backlog } = this.#parts;
     const next: Decided[] = [];
     for (let bytes = 0; log.isSound && bytes < entryBytes; ) {
       const batch = backlog.get(log.seq + 1 + next.length);
@@ -150,12 +159,7 @@ export class ArchiveWriter {
       next.push(batch);
       bytes += batch.bytes.length;
     }
-    const lacking = new Set(next.flatMap((batch) => batch.values));
-    await inParallel(round.whileOpen(lacking), async (value) => {
-      if (await values.upload(value, round)) lacking.delete(value);
-    });
-    const waiting = next.findIndex((batch) => batch.values.some((value) => lacking.has(value)));
-    return [waiting < 0 ? next : next.slice(0, waiting), round];
+    return next;
   }
 
   #contentOf(ready: readonly Decided[]): Partial<Entry> {
@@ -181,7 +185,7 @@ export class ArchiveWriter {
     await part.store.put(snapshotKey(name), bytes, signal);
     await stores.root.create(groupKey(source.group), source.definition, signal);
     const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot);
-    this.dropSnapshot();
+    this.dropUploads();
     return isWritten;
   }
 
