@@ -148,6 +148,55 @@ test('a store that stays slow still gets everything', async () => {
   await check(frozen(world.store), world.wallNow() - 70_000);
 });
 
+test('one slow request holds up no entry, so nobody repeats the uploads', async () => {
+  await using world = await archivedMesh({ nodes: 3 });
+  await world.advance(5_000);
+  let blocks = 0;
+  world.link.putMs = () => (++blocks === 1 ? 6_000 : 0);
+  const map = (world.nodes[0] as Mesh).coordination.map('values');
+  const before = writerOf(world).id;
+  for (let number = 0; number < 8; number++) {
+    await map.set(`key ${number}`, [number, small]);
+    await world.advance(1_000);
+  }
+  await world.advance(3_000);
+  expect([writerOf(world).id, blocks]).toEqual([before, 8]);
+  expect((await restored(frozen(world.store))).values).toHaveLength(8);
+});
+
+test('values that come faster than the store takes them are slowed, unless it is down', async () => {
+  await using world = await archivedMesh({ nodes: 2, validators: 1 });
+  await world.advance(5_000);
+  let freeAt = 0;
+  // 2 MB a second, which is half of what is offered.
+  world.link.putMs = (bytes) => {
+    freeAt = Math.max(freeAt, world.wallNow()) + bytes / 2_000;
+    return freeAt - world.wallNow();
+  };
+  const map = (world.nodes[1] as Mesh).coordination.map('values');
+  const rng = seededRng(4);
+  const lags: number[] = [];
+  const write = async (count: number) => {
+    for (let number = 0; number < count; number++) {
+      await map.set(`key ${number}`, rng.bytes(1_000_000), { timeoutMs: 1_000 });
+      await world.advance(200);
+      lags.push(...statuses(world).map(({ lagMs }) => lagMs));
+    }
+  };
+  await write(36);
+  for (let looks = 0; looks < 20; looks++) {
+    await world.advance(500);
+    lags.push(...statuses(world).map(({ lagMs }) => lagMs));
+  }
+  expect(Math.max(...lags)).toBeLessThan(5_000);
+  world.store.down = true;
+  await write(5);
+  await world.advance(3_000);
+  const began = world.wallNow();
+  await write(1);
+  expect(world.wallNow() - began).toBeLessThan(700);
+});
+
 test('a node that stops archives its last change', async () => {
   await using world = await archivedMesh({ nodes: 1 });
   const { write, check } = writing(world);

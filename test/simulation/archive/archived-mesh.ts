@@ -20,14 +20,14 @@ import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 import { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 
 /** Each request waits for `travel`. */
-function storesOf(store: ObjectStore, travel = async (): Promise<void> => {}): ArchiveStores {
+function storesOf(store: ObjectStore, travel = async (_putBytes?: number): Promise<void> => {}): ArchiveStores {
   const below = (prefix: string): ObjectStore => {
     const whole = (object: ObjectInfo) => ({ ...object, key: prefix + object.key });
     return {
       location: store.location,
       get: (key) => travel().then(() => store.get(prefix + key)),
       stat: (key) => travel().then(() => store.stat(prefix + key).then((found) => found && { ...found, key })),
-      put: (key, bytes) => travel().then(() => store.put(prefix + key, bytes)),
+      put: (key, bytes) => travel(bytes.length).then(() => store.put(prefix + key, bytes)),
       create: (key, bytes) => travel().then(() => store.create(prefix + key, bytes)),
       replace: (object, bytes) => travel().then(() => store.replace(whole(object), bytes)),
       delete: (object) => travel().then(() => store.delete(whole(object))),
@@ -49,7 +49,7 @@ export async function archivedMesh(
   let clock: Clock;
   const wallNow = () => clock.wallNow();
   const store = new MemoryObjectStore(() => Math.floor((wallNow() + skewMs) / 1_000) * 1_000);
-  const link = { delayMs: 30 };
+  const link = { delayMs: 30, putMs: (_bytes: number) => 0 };
   const archivers = new Map<string, Archiver>();
   const identities = new Map<string, Identity>();
   const reports: string[] = [];
@@ -59,8 +59,8 @@ export async function archivedMesh(
     const network = host.network as SimulatedNetwork;
     clock = network.clock;
     identities.set(identity.id, identity);
-    const stores = storesOf(store, async () => {
-      await pause(network.clock, link.delayMs * (0.5 + network.rng.float()));
+    const stores = storesOf(store, async (putBytes) => {
+      await pause(network.clock, (putBytes ? link.putMs(putBytes) : 0) + link.delayMs * (0.5 + network.rng.float()));
       if (!network.listening) throw new QuorateError('ARCHIVE_UNAVAILABLE', 'This process has crashed.');
     });
     return {

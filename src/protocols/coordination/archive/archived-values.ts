@@ -18,6 +18,7 @@ export interface ArchivedValuesParts {
   readonly coldAfterMs: number;
   /** Returns true if an entry or a snapshot that has yet to be written may need the value. */
   readonly isWanted: (value: ValueReference) => boolean;
+  readonly isOutrun: () => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -42,6 +43,10 @@ export class ArchivedValues implements ValueArchive {
   onReset(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  get isOutrun(): boolean {
+    return this.#parts.isOutrun();
   }
 
   get hasInherited(): boolean {

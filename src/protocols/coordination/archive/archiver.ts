@@ -30,6 +30,9 @@ const takeoverMs = 2_500;
 const checkMs = 30_000;
 const flushMs = 5_000;
 
+/** New values are slowed while the lag is within these bounds. Beyond them, that has not helped. */
+const outrun = { leastLagMs: 2_000, mostLagMs: 30_000, leastBytes: 4 << 20 };
+
 const never = Number.POSITIVE_INFINITY;
 
 export interface ArchiverParts extends ArchiveSettings {
@@ -82,6 +85,7 @@ export class Archiver implements ValidatorArchive {
       signal,
       part: this.#part,
       coldAfterMs: parts.coldAfterMs,
+      isOutrun: () => this.#isOutrun,
       isWanted: (value) => this.#writer?.isTakingSnapshot === true || this.#backlog.usesAfter(this.#archived, value),
     });
     this.#unwatch.push(
@@ -151,6 +155,12 @@ export class Archiver implements ValidatorArchive {
 
   get #lackingSince(): number {
     return Math.min(this.#behindSince, this.#feeds.since);
+  }
+
+  get #isOutrun(): boolean {
+    const lagMs = this.#now - this.#behindSince;
+    if (lagMs < outrun.leastLagMs || lagMs > outrun.mostLagMs || this.#failures.has('writing')) return false;
+    return this.#backlog.usesBytesAfter(this.#archived, outrun.leastBytes);
   }
 
   /** 0 for the last writer, and from 1 on for the other validators. */

@@ -44,6 +44,14 @@ export class Backlog {
     return (this.#usedAt.get(hash) ?? 0) > seq;
   }
 
+  /** Returns true if the batches after `seq` have begun to use values of this size in all. */
+  usesBytesAfter(seq: number, bytes: number): boolean {
+    let sum = 0;
+    for (let at = this.last; at > seq && at >= this.first && sum < bytes; at--)
+      for (const value of this.get(at)?.values ?? []) sum += value.bytes;
+    return sum >= bytes;
+  }
+
   onUsed(seq: number, value: ValueReference): void {
     const values = this.#early.get(seq) ?? [];
     values.push(value);

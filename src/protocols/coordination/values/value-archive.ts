@@ -5,6 +5,8 @@ import type { FetchChunks } from './tree-walk.ts';
 export interface ValueArchive {
   /** How long a value stays on the disk after its last use, in milliseconds. It may be `Infinity`. */
   readonly coldAfterMs: number;
+  /** True while the store works, but values come faster than they are archived. */
+  readonly isOutrun: boolean;
   /** Returns whether the archive's log lists the value, or undefined until that log has been read. */
   has(value: ValueReference): boolean | undefined;
   /** Returns true while a released value must stay on the disk, because it has yet to be archived. */

@@ -20,13 +20,14 @@ import { keyOf } from './carrier.ts';
 import { listEntries } from './chunk-tree.ts';
 import { ColdMarks } from './cold-marks.ts';
 import { ColdValues } from './cold-values.ts';
+import { slowedWhile } from './intake.ts';
 import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
 import { type Flaw, localFirst, type Supply } from './tree-walk.ts';
 import type { ValueArchive } from './value-archive.ts';
 import { type Round, scrubForEver } from './value-scrub.ts';
 import { type Hold, ValueStore } from './value-store.ts';
 
-/** How long an upload waits for this replica to execute its reservation, in milliseconds. */
+/** How long an upload waits for this replica to execute its reservation, and the archive for an upload, in milliseconds. */
 const lagMs = 1_000;
 /** The most newly used values that wait to be checked, and the most that are fetched at once. */
 const maxRecent = 10_000;
@@ -130,7 +131,14 @@ export class ValueReplicator {
     const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
     const own = (hash: Hash): Uint8Array | undefined => this.#read(() => this.#store.chunk(hash));
     // A block is one step. Otherwise none could be sent until all that take turns with it are read.
-    return { fetch: localFirst(this.#pacer, own, fetch, signal, listEntries.most), isExhausted };
+    const read = localFirst(this.#pacer, own, fetch, signal, listEntries.most);
+    // A quorum may have been faster than this validator, which would now fetch the value twice.
+    const afterUpload: Supply['fetch'] = async (hashes, onChunk) => {
+      const [, upload] = this.#uploads.entries().find(([key]) => key.startsWith(`${hashes[0]} `)) ?? [];
+      if (upload !== undefined) await within(this.#parts.clock, lagMs, upload);
+      return read(hashes, onChunk);
+    };
+    return { fetch: afterUpload, isExhausted };
   }
 
   /** Call it at the start, and whenever the machine's state was replaced. */
@@ -173,8 +181,11 @@ export class ValueReplicator {
   async keep(value: ValueReference, from: NodeId): Promise<Kept> {
     const key = keyOf(value);
     const { signal } = this.#stopping;
+    const { archive, values, supply, clock } = this.#parts;
+    const isOutrun = (): boolean => archive?.isOutrun === true && values.stateOf(value) === 'reserved';
+    const fetch = slowedWhile(isOutrun, supply(from, signal).fetch, clock, signal);
     const upload = this.#whenKnown(value)
-      .then((isKnown) => (isKnown ? this.#fill(value, this.#parts.supply(from, signal)) : ('unknown' as const)))
+      .then((isKnown) => (isKnown ? this.#fill(value, { fetch }) : ('unknown' as const)))
       .catch((error: unknown): Kept => {
         this.#fail(error);
         return 'incomplete';

@@ -11,6 +11,7 @@ import type { ValueArchive } from '../../../../src/protocols/coordination/values
 export class FakeArchive implements ValueArchive, Disposable {
   coldAfterMs = 5_000;
   state: 'up' | 'down' | 'hanging' = 'up';
+  isOutrun = false;
   isLogRead = true;
   /** How often the top list of a value was fetched. */
   fetches = 0;
