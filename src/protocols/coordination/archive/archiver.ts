@@ -22,6 +22,8 @@ import { ArchiveWriter, canFollow, entryBytes, isSnapshotDue } from './writer.ts
 
 // All in milliseconds.
 const writeMs = 1_000;
+/** After this many blocks more are likely to come, and one more entry costs little beside them. */
+const bulk = { blocks: 4, writeMs: 250 };
 const readMs = 500;
 const retryMs = 1_000;
 /** How old a change may be before the first of the others takes over. Each further one waits for one more read. */
@@ -31,7 +33,7 @@ const checkMs = 30_000;
 const flushMs = 5_000;
 
 /** New values are slowed while the lag is within these bounds. Beyond them, that has not helped. */
-const outrun = { leastLagMs: 2_000, mostLagMs: 30_000, leastBytes: 4 << 20 };
+const outrun = { leastLagMs: 1_500, mostLagMs: 30_000, leastBytes: 4 << 20 };
 
 const never = Number.POSITIVE_INFINITY;
 
@@ -216,10 +218,11 @@ export class Archiver implements ValidatorArchive {
       });
     }
     if (this.#writer === undefined) return readMs;
-    const began = this.#now;
+    const [began, blocks] = [this.#now, log.blocks.size];
     const written = await this.#writer.write();
     this.#compare(log);
-    if (written !== 'displaced') return written === 'more' ? 0 : writeMs;
+    if (written === 'more') return 0;
+    if (written !== 'displaced') return log.blocks.size - blocks >= bulk.blocks ? bulk.writeMs : writeMs;
     this.#resign();
     this.#lostRoundMs = this.#now - began;
     return readMs;

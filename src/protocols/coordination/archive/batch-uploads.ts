@@ -32,15 +32,16 @@ export class BatchUploads {
     return this.#running.size > 0;
   }
 
-  /** Returns the first of these batches whose values are all in the store, once there is something for an entry. */
-  async advance(batches: readonly Decided[]): Promise<Decided[]> {
-    for (const value of batches.flatMap(({ values }) => values))
-      if (!this.#done.has(value) && !this.#running.has(value)) this.#waiting.add(value);
-    const idle = new Promise<true>((resolve) => {
-      this.#onIdle = resolve;
-    });
-    this.#begin();
+  /** Returns the first of the next batches whose values are all in the store, once there is something for an entry. */
+  async advance(next: () => readonly Decided[]): Promise<Decided[]> {
     for (;;) {
+      const batches = next();
+      for (const value of batches.flatMap(({ values }) => values))
+        if (!this.#done.has(value) && !this.#running.has(value)) this.#waiting.add(value);
+      const idle = new Promise<true>((resolve) => {
+        this.#onIdle = resolve;
+      });
+      this.#begin();
       if (this.isBusy) await within(this.#clock, gatherMs, idle);
       if (this.#failure !== undefined) throw this.#failure.error;
       const waiting = batches.findIndex(({ values }) => values.some((value) => !this.#done.has(value)));

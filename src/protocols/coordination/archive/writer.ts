@@ -91,7 +91,7 @@ export class ArchiveWriter {
     const snapshot = this.#snapshot;
     this.#uploads ??= new BatchUploads(this.#parts.values, source.clock, this.#target([]));
     const uploads = this.#uploads;
-    const ready = await uploads.advance(this.#nextBatches());
+    const ready = await uploads.advance(() => this.#nextBatches());
     const [ofLog, isUploading] = [[...uploads.round.added], uploads.isBusy];
     const end = source.clock.now() + snapshotRoundMs;
     const ofSnapshot = new UploadRound({ ...this.#target(ofLog), isLate: () => source.clock.now() > end });
