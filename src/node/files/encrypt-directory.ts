@@ -5,9 +5,11 @@
  * 2. The file `layout` is replaced. From then on the directory counts as encrypted.
  * 3. The copies replace the files. After a crash, the next start goes on with those that are left.
  */
+
 import { open, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Logger } from '../../base/reporting/log.ts';
+import { brokenMark } from '../../protocols/coordination/values/counted-chunks.ts';
 import { copyEncrypted } from '../../storage/chunk-salvage.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
@@ -28,8 +30,6 @@ import { isStore } from './store-names.ts';
 const recoded = /^(node\.key|feeds\.log|.*\/pbft\.log)$/;
 /** Kept for the operator. Nothing reads them again. */
 const keptAside = /(^|\/)((feeds|documents|values)\.damaged(-wal)?|pbft\.log\.format-\d+)$/;
-/** The record which tells a store of large values that its counts cannot be trusted (`requireCounts`). */
-const lostCounts = 'q!';
 const pieceBytes = 1 << 20;
 
 /** Steps 1 and 2. The caller must hold the lock. */
@@ -85,7 +85,7 @@ export async function finishEncryption(dataDir: string): Promise<void> {
 /** Writes the copy of a file that needs one. Returns false if parts of the file could not be read. */
 async function stage(name: string, path: string, cipher: Cipher): Promise<boolean> {
   const copy = path + staged;
-  if (isStore(name)) return copyEncrypted(path, copy, cipher, name.endsWith('values.db') ? lostCounts : undefined);
+  if (isStore(name)) return copyEncrypted(path, copy, cipher, name.endsWith('values.db') ? brokenMark : undefined);
   let isWhole = true;
   const onDamage = (): void => {
     isWhole = false;

@@ -15,6 +15,7 @@ const checksAtOnce = 2;
 export interface ArchivedValuesParts {
   readonly source: ArchiveSource;
   readonly part: ArchivePart;
+  readonly ancestors: readonly ArchivePart[];
   readonly coldAfterMs: number;
   /** Returns true if an entry or a snapshot that has yet to be written may need the value. */
   readonly isWanted: (value: ValueReference) => boolean;
@@ -85,10 +86,20 @@ export class ArchivedValues implements ValueArchive {
   }
 
   fetcher(signal: AbortSignal): FetchChunks {
-    return chunksFrom((hash) => {
-      const home = this.#log?.blocks.has(hash) === true ? undefined : this.#inherited.get(hash);
-      return (home ?? this.#parts.part).block(hash, signal);
+    return chunksFrom(async (hash) => {
+      for (const home of this.#homesOf(hash)) {
+        const chunks = await home.block(hash, signal);
+        if (chunks.has(hash)) return chunks;
+      }
+      return undefined;
     });
+  }
+
+  /** A read right after a restore does not wait until the logs have been read. */
+  #homesOf(hash: Hash): readonly ArchivePart[] {
+    const { part, ancestors } = this.#parts;
+    if (this.#log === undefined) return [part, ...ancestors];
+    return [this.#log.blocks.has(hash) ? part : (this.#inherited.get(hash) ?? part)];
   }
 
   /** Returns false if a later round must try again. A value that nobody has must not hold up the log. */

@@ -86,6 +86,7 @@ export class Archiver implements ValidatorArchive {
       source,
       signal,
       part: this.#part,
+      ancestors: source.ancestors.map(({ group }) => new ArchivePart(parts.stores, group)),
       coldAfterMs: parts.coldAfterMs,
       isOutrun: () => this.#isOutrun,
       isWanted: (value) => this.#writer?.isTakingSnapshot === true || this.#backlog.usesAfter(this.#archived, value),

@@ -34,7 +34,8 @@ const maxDamaged = 10_000;
 /** Storing a chunk reads its tally four times. This many are remembered: those of the largest value, as a rule. */
 const maxRemembered = 16_384;
 
-const brokenMark = 'q!';
+/** The record which says that the counts cannot be trusted. */
+export const brokenMark = 'q!';
 
 /** Throws what `isDamage` recognizes if the counts in this store were found wrong. Only its chunks are of use then. */
 export function requireCounts(store: Pick<ChunkStore, 'has'>): void {

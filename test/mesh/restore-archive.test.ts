@@ -1,0 +1,87 @@
+/** Real nodes that are restored from an archive in a folder. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { seededRng } from '../../src/base/runtime/clock.ts';
+import type { Mesh } from '../../src/index.ts';
+import { listArchive, restoreFromArchive } from '../../src/node/backup/from-archive.ts';
+import { ArchivePart } from '../../src/protocols/coordination/archive/part.ts';
+import { deleteAncestors } from '../../src/protocols/coordination/archive/retention.ts';
+import { openArchiveStores } from '../../src/storage/objects/open.ts';
+import { directory, failure, node } from './mesh-nodes.ts';
+
+const text = (seed: number) => Buffer.from(seededRng(seed).bytes(600_000)).toString('base64');
+const values = (mesh: Mesh) => mesh.coordination.map<string>('values');
+const timeoutMs = 120_000;
+
+async function place() {
+  const root = await directory();
+  const archive = join(root, 'archive');
+  const stores = await openArchiveStores(archive, undefined);
+  return {
+    archive,
+    stores,
+    found: (name: string) =>
+      node({ archive, dataDir: join(root, name), coordination: { validators: ['self'], timeoutMs } }),
+    async restore(name: string, options: Parameters<typeof restoreFromArchive>[2] = {}) {
+      const dataDir = join(root, name);
+      expect((await restoreFromArchive(archive, dataDir, options)).losses).toEqual([]);
+      return node({ dataDir, coordination: { timeoutMs }, ...(options.full !== true && { archive }) });
+    },
+    /** Waits until the mesh's own part has a snapshot with all its values. */
+    async partOf(mesh: Mesh) {
+      const part = new ArchivePart(stores, mesh.status().coordination.group as string);
+      await expect.poll(async () => (await part.base())?.snapshot.borrows).toBe(false);
+      return part;
+    },
+  };
+}
+
+async function write(mesh: Mesh, key: string, seed: number) {
+  await values(mesh).set(key, text(seed));
+  await expect.poll(() => mesh.status().coordination.archive?.lagMs).toBe(0);
+}
+
+const has = async (mesh: Mesh, key: string, seed: number) => (await values(mesh).get(key))?.value === text(seed);
+
+it('a restored mesh takes over the values of its ancestor, and deletes that after the retention', async () => {
+  const { archive, stores, found, restore, partOf } = await place();
+  const first = await found('first');
+  await write(first, 'a', 1);
+  const { token } = await first.coordination.lock('one');
+  const ancestors = [{ group: (await partOf(first)).group, seq: 0 }];
+  await first.stop();
+
+  const second = await restore('second');
+  expect((await second.coordination.lock('two')).token).toBeGreaterThan(token);
+  await write(second, 'b', 2);
+  const part = await partOf(second);
+  await second.stop();
+  await deleteAncestors(stores, part, ancestors, Date.now() + 6 * 86_400_000);
+  expect(await listArchive(archive)).toHaveLength(2);
+  const third = await restore('third', { full: true });
+  expect([await has(third, 'a', 1), await has(third, 'b', 2)]).toEqual([true, true]);
+
+  await deleteAncestors(stores, part, ancestors, Date.now() + 8 * 86_400_000);
+  expect(await Array.fromAsync(stores.root.list(`${ancestors[0]?.group}/`))).toEqual([]);
+  expect(await has(await restore('fourth'), 'a', 1)).toBe(true);
+});
+
+it('neither a drill nor another mesh with the same prefix harms a running one', async () => {
+  const { archive, stores, found, restore, partOf } = await place();
+  const live = await found('live');
+  await write(live, 'a', 1);
+  const { group } = await partOf(live);
+  const drill = await restore('drill');
+  await write(drill, 'a', 2);
+  await write(await found('other'), 'a', 3);
+  await write(live, 'b', 4);
+  await deleteAncestors(stores, await partOf(drill), [{ group, seq: 0 }], Date.now() + 8 * 86_400_000);
+  expect([live, drill].map((mesh) => mesh.status().members.alive)).toEqual([1, 1]);
+
+  expect((await failure(restore('refused'), 'INVALID_ARGUMENT')).message.match(/\(group /g)).toHaveLength(3);
+  await failure(restore('refused', { group, at: 0 }), 'NOT_FOUND');
+  expect(existsSync(join(archive, '../refused'))).toBe(false);
+  const again = await restore('again', { group: group.slice(0, 12) });
+  expect([await has(again, 'a', 1), await has(again, 'b', 4)]).toEqual([true, true]);
+});
