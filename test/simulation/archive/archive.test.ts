@@ -232,6 +232,26 @@ test('an emptied store is filled again', async () => {
   await check(frozen(world.store), world.wallNow() - 5_000);
 });
 
+test.each([
+  { nodes: 1, restarts: false },
+  { nodes: 1, restarts: true },
+  { nodes: 3, restarts: false },
+])('what the store loses for a while is made up for: %o', async ({ nodes, restarts }) => {
+  await using world = await archivedMesh({ nodes: nodes + 1, validators: nodes });
+  const { objects } = world.store;
+  const { write, check } = writing(world);
+  await write(3, 2_000);
+  const before = new Set(objects.keys());
+  await write(2, 2_000);
+  for (const key of objects.keys()) if (!before.has(key)) objects.delete(key);
+  await write(1, 2_000);
+  await expect(restored(frozen(world.store))).rejects.toThrow('is missing');
+  if (restarts) await world.restart(world.nodes[0] as Mesh);
+  await world.advance(restarts ? 5_000 : 40_000);
+  expect(world.reports.join().includes('has lost objects')).toBe(!restarts);
+  await check(frozen(world.store), Number.POSITIVE_INFINITY);
+});
+
 test('deleted agents leave the store after the retention, and the others stay', async () => {
   await using world = await archivedMesh({ nodes: 1 }, { keepMs: 3_600_000 });
   const { agents } = world.nodes[0] as Mesh;

@@ -244,17 +244,20 @@ export class Archiver implements ValidatorArchive {
     this.#writer = undefined;
   }
 
-  /** Returns the log. Reads it anew if its last known entry is gone: that has expired, or the store has lost it. */
+  /** Returns the log. Reads it anew if entries are gone: they have expired, or the store has lost them. */
   async #check(): Promise<LogView> {
-    const { signal } = this.#stopping;
     const began = this.#now;
     let log = this.#log;
     if (log !== undefined) {
       await this.#read(log);
       const { value: newest } = await this.#part.snapshots().next();
-      const isThere = log.number === 0 || (await this.#part.store.stat(entryKey(log.number), signal)) !== undefined;
       const snapshotAt = newest?.number ?? 0;
-      if (!isThere || snapshotAt > log.number + 1 || snapshotAt < (log.generation?.number ?? 0)) log = undefined;
+      if (snapshotAt > log.number + 1) log = undefined;
+      else if (snapshotAt < (log.generation?.number ?? 0) || !(await this.#isStored(log))) {
+        const message = `The archive ${this.#part.store.location} has lost objects, so earlier points may not be restorable. It goes on from a new snapshot. Check its mount, its lifecycle rules and who deletes there.`;
+        this.#parts.report('error', message);
+        log = undefined;
+      }
     }
     log ??= await this.#load();
     this.#checkedAt = began;
@@ -262,12 +265,24 @@ export class Archiver implements ValidatorArchive {
     return log;
   }
 
+  /** Returns true if the store has the entries that a restore of the latest point reads. */
+  #isStored({ isSound, generation, number }: LogView): Promise<boolean> {
+    return this.#part.hasEntries(isSound && generation !== undefined ? generation.from : Math.max(1, number), number);
+  }
+
   async #load(): Promise<LogView> {
     const { signal } = this.#stopping;
     const log = new LogView();
     const base = await this.#part.base();
     if (base !== undefined) log.apply(base.entry, base.snapshot);
+    const last = await this.#part.lastEntry(log.number);
     await this.#read(log);
+    // New entries belong at the end, and not into a hole.
+    while (last !== undefined && entryKey(log.number) < last.key) {
+      log.skip();
+      await this.#read(log);
+    }
+    log.isSound &&= await this.#isStored(log);
     const ancestors = log.generation?.borrows === false ? [] : this.#source.ancestors;
     const inherited = await blocksOf(this.#parts.stores, ancestors, signal);
     signal.throwIfAborted();

@@ -9,7 +9,7 @@ import type { ArchivedSnapshot, BlockLinks, SignedEntry } from './format.ts';
 const maxDigests = 16_384;
 const noHash = '0'.repeat(64);
 
-export interface Generation extends Pick<ArchivedSnapshot, 'borrows' | 'rowBytes'> {
+export interface Generation extends Pick<ArchivedSnapshot, 'from' | 'borrows' | 'rowBytes'> {
   readonly number: number;
   readonly writtenAt: number;
   /** The size of the entries since. */
@@ -40,7 +40,8 @@ export class LogView {
       const standsAlone = snapshot.from === number;
       if (standsAlone) this.#digests.clear();
       this.isSound = standsAlone || this.number === 0 || (this.isSound && follows);
-      this.generation = { number, writtenAt, borrows: snapshot.borrows, rowBytes: snapshot.rowBytes, logBytes: 0 };
+      const { from, borrows, rowBytes } = snapshot;
+      this.generation = { number, writtenAt, from, borrows, rowBytes, logBytes: 0 };
       this.blocks.clear();
     } else if (!follows || entry.snapshot.length > 0) this.isSound = false;
     else if (this.generation !== undefined) this.generation.logBytes += entry.bytes;

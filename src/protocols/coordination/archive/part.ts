@@ -12,6 +12,7 @@ import {
   entryFolder,
   entryKey,
   isDamagedArchive,
+  nameIn,
   type SignedEntry,
   type SnapshotName,
   snapshotKey,
@@ -55,9 +56,21 @@ export class ArchivePart {
     let last: ObjectInfo | undefined;
     for (let number = from; ; number += entriesPerFolder) {
       const before = last;
-      for await (const object of this.store.list(entryFolder(number), this.signal)) last = object;
+      for await (const object of this.store.list(entryFolder(number), this.signal)) {
+        if (object.key === entryKey(Number(nameIn(object.key)))) last = object;
+      }
       if (last === before) return last;
     }
+  }
+
+  /** Returns true if the store lists every entry from `first` to `last`. */
+  async hasEntries(first: number, last: number): Promise<boolean> {
+    let next = first;
+    for (let before = 0; next <= last && next !== before; ) {
+      before = next;
+      for await (const { key } of this.store.list(entryFolder(next), this.signal)) if (key === entryKey(next)) next++;
+    }
+    return next > last;
   }
 
   /** Newest first. A writer that failed may have left one that no entry names. */
