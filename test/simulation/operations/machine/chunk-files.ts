@@ -2,12 +2,14 @@
  * `src/storage/chunk-file.ts` on the disk of the running process. The product's own `WriteBehindStore` runs on it.
  * As in SQLite, a write that a crash interrupts is there whole, or not at all.
  */
+
 import { dirname } from 'node:path';
 import { QuorateError } from '../../../../src/base/errors.ts';
+import * as realChunkFiles from '../../../../src/storage/chunk-file.ts';
 import { unusable } from '../../../../src/storage/whole-file.ts';
 import { type Changes, WriteBehindStore } from '../../../../src/storage/write-behind.ts';
 import { type Disk, type File, failure } from './disk.ts';
-import { call, makeDirectories, syncMs, writing } from './files.ts';
+import { call, inPlaceOf, makeDirectories, syncMs, writing } from './files.ts';
 
 const fileAt = (disk: Disk, path: string) => disk.find(path) as File | undefined;
 
@@ -41,7 +43,7 @@ function create(disk: Disk, path: string): File {
   return file;
 }
 
-export const chunkFiles = {
+export const chunkFiles = inPlaceOf(realChunkFiles, {
   async openChunkFile(path: string) {
     let file = await call((disk) => fileAt(disk, path));
     const write = (disk: Disk, changes: Changes): void => {
@@ -76,4 +78,4 @@ export const chunkFiles = {
       disk.name(path, undefined);
       disk.sync(file);
     }, syncMs),
-};
+});
