@@ -34,7 +34,7 @@ process.on('message', ({ id, name, argument }: { id: number; name: string; argum
     (error) => process.send?.({ id, error: { message: error.stack, code: error.code } }),
   );
 });
-// Node.js would write the cache at exit, but these processes are killed. A failed start is reported to whoever calls.
+// Node.js would write the cache at exit, but these processes are killed. A failed start is reported to the caller.
 starting.then(
   () => flushCompileCache(),
   () => undefined,

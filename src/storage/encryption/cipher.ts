@@ -55,11 +55,6 @@ export class Cipher implements Sealing {
     return attempt(() => gcm.final(), isWrongTag) && plain(bytes);
   }
 
-  /** Returns an independent key for another purpose, such as an HMAC of names. */
-  derive(purpose: string): Uint8Array {
-    return new Uint8Array(hkdfSync('sha256', this.#key, '', `quorate key for ${purpose}`, keyBytes));
-  }
-
   #subkey(salt: Buffer): KeyObject {
     const id = salt.toString('latin1');
     let key = this.#subkeys.get(id);

@@ -54,7 +54,7 @@ export interface ValueReplicatorParts extends Pick<ReleasedParts, 'clock' | 'gra
 }
 
 export type Kept = 'whole' | 'unknown' | Flaw;
-/** `lost`: no validator has it, or it is no value. `unavailable`: only the archive may, and its store fails. */
+/** `lost`: no validator has it, or it is malformed. `unavailable`: only the archive may, and its store fails. */
 type Fetched = 'done' | 'lost' | 'unavailable' | 'failed';
 
 export class ValueReplicator {
