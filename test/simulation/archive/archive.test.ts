@@ -119,6 +119,7 @@ test.each(seeds(3))('seed %i: faults of validators and of the store', async (see
   }
   await world.advance(10_000);
   expect(statuses(world).filter(({ failure, lagMs }) => failure !== undefined || lagMs > 5_000)).toEqual([]);
+  expect(world.reports.join()).not.toMatch(/ha[sd] lost/);
   expect(store.calls.delete).toBeGreaterThan(20);
   await world[Symbol.asyncDispose]();
   for (const one of checks) await check(...one);
@@ -248,7 +249,7 @@ test.each([
   await expect(restored(frozen(world.store))).rejects.toThrow('is missing');
   if (restarts) await world.restart(world.nodes[0] as Mesh);
   await world.advance(restarts ? 5_000 : 40_000);
-  expect(world.reports.join().includes('has lost objects')).toBe(!restarts);
+  expect(world.reports.join()).toContain('has lost objects');
   await check(frozen(world.store), Number.POSITIVE_INFINITY);
 });
 

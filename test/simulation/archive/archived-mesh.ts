@@ -44,11 +44,18 @@ function storesOf(store: ObjectStore, travel = async (_putBytes?: number): Promi
 
 export async function archivedMesh(
   options: SimulationOptions,
-  { keepMs = 7 * 86_400_000, coldAfterMs = 3_600_000, skewMs = 0 } = {},
+  {
+    keepMs = 7 * 86_400_000,
+    coldAfterMs = 3_600_000,
+    skewMs = 0,
+    objects = [] as Iterable<readonly [string, Uint8Array]>,
+  } = {},
 ) {
   let clock: Clock;
   const wallNow = () => clock.wallNow();
   const store = new MemoryObjectStore(() => Math.floor((wallNow() + skewMs) / 1_000) * 1_000);
+  for (const [key, content] of objects)
+    store.objects.set(key, { content, info: { key, bytes: content.length, modifiedAt: 0, version: '0' } });
   const link = { delayMs: 30, putMs: (_bytes: number) => 0 };
   const archivers = new Map<string, Archiver>();
   const identities = new Map<string, Identity>();

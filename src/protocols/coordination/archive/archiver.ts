@@ -4,6 +4,7 @@
  * Every validator reads the archive's log, and compares it with the batches that it has executed. The author of the last
  * entry goes on writing. If a change stays out of the log for too long, the next validator takes over.
  */
+import { reportUnless } from '../../../base/catching.ts';
 import { messageOf, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -12,10 +13,12 @@ import { nullBatch } from '../../pbft/messages.ts';
 import type { JournalMirror } from '../../replication/feed-journal.ts';
 import type { ArchiveSettings, ArchiveSource, ArchiveStatus, ValidatorArchive } from './archive.ts';
 import { ArchivedValues } from './archived-values.ts';
+import { Audit, lostObjects } from './audit.ts';
 import { Backlog } from './backlog.ts';
 import { FeedBacklog } from './feed-backlog.ts';
 import { entryKey } from './format.ts';
 import { LogView } from './log-view.ts';
+import { warningOfNamesakes } from './namesakes.ts';
 import { ArchivePart, blocksOf } from './part.ts';
 import { deleteAncestors, deleteBefore, snapshotIntervalMs } from './retention.ts';
 import { ArchiveWriter, canFollow, entryBytes, isSnapshotDue } from './writer.ts';
@@ -49,6 +52,7 @@ export class Archiver implements ValidatorArchive {
   readonly #part: ArchivePart;
   readonly #backlog = new Backlog();
   readonly #feeds: FeedBacklog;
+  readonly #audit: Audit;
   readonly #stopping = new AbortController();
   readonly #turns: Alarm;
   readonly #expiry: Alarm;
@@ -79,6 +83,7 @@ export class Archiver implements ValidatorArchive {
     this.#source = source;
     this.#part = new ArchivePart(parts.stores, source.group, signal);
     this.#feeds = new FeedBacklog(parts.journal);
+    this.#audit = new Audit({ ...parts, source, signal, part: this.#part, onSnapshotDue: this.#wake });
     this.#behindSince = this.#now;
     this.#turns = new Alarm(source.clock, () => this.#turn());
     this.#expiry = new Alarm(source.clock, () => this.#expire());
@@ -128,7 +133,7 @@ export class Archiver implements ValidatorArchive {
       location: this.#parts.stores.root.location,
       lagMs: Math.round(Math.max(0, this.#now - this.#lackingSince)),
       earliest: this.#earliest,
-      failure: this.#failures.get('writing') ?? this.#failures.get('deleting'),
+      failure: this.#failures.get('writing') ?? this.#failures.get('deleting') ?? this.#audit.failureOf(this.#log),
     };
   }
 
@@ -218,6 +223,7 @@ export class Archiver implements ValidatorArchive {
         signal: this.#stopping.signal,
       });
     }
+    if (this.#writer !== undefined || this.#audit.failureOf(log) !== undefined) this.#audit.startIfDue(log);
     if (this.#writer === undefined) return readMs;
     const [began, blocks] = [this.#now, log.blocks.size];
     const written = await this.#writer.write();
@@ -254,8 +260,7 @@ export class Archiver implements ValidatorArchive {
       const snapshotAt = newest?.number ?? 0;
       if (snapshotAt > log.number + 1) log = undefined;
       else if (snapshotAt < (log.generation?.number ?? 0) || !(await this.#isStored(log))) {
-        const message = `The archive ${this.#part.store.location} has lost objects, so earlier points may not be restorable. It goes on from a new snapshot. Check its mount, its lifecycle rules and who deletes there.`;
-        this.#parts.report('error', message);
+        this.#reportLost('entries or its last snapshot');
         log = undefined;
       }
     }
@@ -277,12 +282,17 @@ export class Archiver implements ValidatorArchive {
     if (base !== undefined) log.apply(base.entry, base.snapshot);
     const last = await this.#part.lastEntry(log.number);
     await this.#read(log);
+    if (last === undefined && this.#log === undefined) this.#warnOfNamesakes();
+    if (last !== undefined && entryKey(log.number) < last.key) this.#reportLost(entryKey(log.number + 1));
     // New entries belong at the end, and not into a hole.
     while (last !== undefined && entryKey(log.number) < last.key) {
       log.skip();
       await this.#read(log);
     }
-    log.isSound &&= await this.#isStored(log);
+    if (log.isSound && !(await this.#isStored(log))) {
+      log.isSound = false;
+      this.#reportLost('entries');
+    }
     const ancestors = log.generation?.borrows === false ? [] : this.#source.ancestors;
     const inherited = await blocksOf(this.#parts.stores, ancestors, signal);
     signal.throwIfAborted();
@@ -298,16 +308,31 @@ export class Archiver implements ValidatorArchive {
   async #read(log: LogView): Promise<void> {
     for await (const entry of this.#part.entries(log.number + 1)) {
       this.#resign();
-      if (entry === undefined) log.skip();
-      else {
+      if (entry === undefined) {
+        log.skip();
+        this.#reportLost(`${entryKey(log.number)} is damaged`);
+      } else {
         const isBusy = entry.blocks.length > 0 || entry.snapshot.length > 0 || entry.bytes >= entryBytes;
         // A writer that adds batches to a broken log has not noticed that.
         const isUseful = log.isSound || entry.batches.length === 0;
         if (isUseful && (isBusy || entry.author !== log.author)) this.#excusedAt = this.#now;
-        log.apply(entry, await this.#part.snapshotOf(entry));
+        const snapshot = await this.#part.snapshotOf(entry);
+        if (entry.snapshot.length > 0 && !snapshot) this.#reportLost(`the snapshot of ${entryKey(entry.number)}`);
+        log.apply(entry, snapshot);
       }
     }
     this.#stopping.signal.throwIfAborted();
+  }
+
+  #reportLost(what: string): void {
+    this.#parts.report('error', lostObjects(this.#part, what));
+  }
+
+  /** The objects of other groups must not hold up this one. */
+  #warnOfNamesakes(): void {
+    warningOfNamesakes(this.#parts.stores, this.#source, this.#stopping.signal)
+      .then((warning) => warning && this.#parts.report('warn', warning))
+      .catch(reportUnless(this.#source.onError, 'archiving', QuorateError));
   }
 
   /** Finds out what the log lacks. */

@@ -14,6 +14,8 @@ export interface Generation extends Pick<ArchivedSnapshot, 'from' | 'borrows' | 
   readonly writtenAt: number;
   /** The size of the entries since. */
   logBytes: number;
+  /** Set by a validator which finds that the store has lost some of it. */
+  isDamaged?: true;
 }
 
 export class LogView {

@@ -4,6 +4,7 @@
  */
 import { reportUnless } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { within } from '../../../base/runtime/waiting.ts';
 import { hashOf } from '../../../storage/chunk-store.ts';
 import { parametersOf } from '../../pbft/state.ts';
 import type { ArchiveSettings, ArchiveSource } from './archive.ts';
@@ -34,6 +35,8 @@ const snapshotRoundMs = 300;
 /** A longer log is worth a snapshot, because a start and a restore read all of it. */
 const generationBytes = 16 << 20;
 const generationEntries = 3_600;
+/** A write of this size that takes so long has probably met a dead connection. The other validators still wait then. */
+const hanging = { mostBytes: 256 << 10, afterMs: 1_000 };
 
 export interface WriterParts extends ArchiveSettings {
   readonly source: ArchiveSource;
@@ -53,7 +56,7 @@ export const canFollow = (log: LogView, backlog: Backlog): boolean => log.isSoun
 
 /** `time` is agreed time. */
 export function isSnapshotDue({ generation, number }: LogView, time: number, keepMs: number): boolean {
-  if (generation === undefined || generation.borrows) return true;
+  if (generation === undefined || generation.borrows || generation.isDamaged) return true;
   if (generation.logBytes > Math.max(generationBytes, generation.rowBytes)) return true;
   return number - generation.number >= generationEntries || time - generation.writtenAt >= snapshotIntervalMs(keepMs);
 }
@@ -182,11 +185,23 @@ export class ArchiveWriter {
     const bytes = encodeSnapshot(snapshot);
     const { seq, time } = upload.from === undefined ? upload : log;
     const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, keepMs, hash: hashOf(bytes) };
-    await part.store.put(snapshotKey(name), bytes, signal);
-    await stores.root.create(groupKey(source.group), source.definition, signal);
+    await this.#hedged(bytes, () => part.store.put(snapshotKey(name), bytes, signal));
+    await this.#hedged(source.definition, () => stores.root.create(groupKey(source.group), source.definition, signal));
     const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot);
     this.dropUploads();
     return isWritten;
+  }
+
+  /** Sends a small write once more if it hangs. The first goes on, because the store may only be slow. */
+  async #hedged<T>({ length }: Uint8Array, write: () => Promise<T>): Promise<T> {
+    const first = write();
+    if (length > hanging.mostBytes) return first;
+    const isAnswered = await within(
+      this.#parts.source.clock,
+      hanging.afterMs,
+      first.then(() => true),
+    );
+    return isAnswered ? first : Promise.race([first, write()]);
   }
 
   #timeAfter(time: number): number {
@@ -216,7 +231,9 @@ export class ArchiveWriter {
       source.group,
       source.identity,
     );
-    if (!(await part.store.create(entryKey(entry.number), bytes, signal))) return false;
+    const isNew = await this.#hedged(bytes, () => part.store.create(entryKey(entry.number), bytes, signal));
+    // A repeated request may have found this very entry.
+    if (!isNew && (await part.entries(entry.number).next()).value?.hash !== entry.hash) return false;
     signal.throwIfAborted();
     log.apply(entry, snapshot);
     onWritten();
