@@ -75,10 +75,16 @@ it("a program gets back what the machine's standby validator has archived", { ta
   renameSync(at('state'), at('old'));
   expect((await run('restore', '--from', archive)).err).toContain('--encryption-key-file');
   expect((await keyed('restore', '--from', archive, '--mesh', 'other')).err).toContain('mesh shop, group');
-  const { out } = await keyed('restore', '--from', archive);
+  expect((await run('restore', '--from', archive, '--list')).code).toBe(exitCodes.failure);
+  const { out, err } = await keyed('restore', '--from', archive, '--at', '2999-01-01T00:00Z');
+  expect(err).toContain('is in the future');
+  expect(out).toContain('quorate access exclude');
   expect(out).toMatch(/agreed until 2.*\n.* up --mesh shop --archive \S+ --encryption-key-file \S+\n/);
   await using restored = await start();
   expect(await restored.coordination.counter('sales').add(1)).toBe(3);
+  await expect
+    .poll(() => keyed('restore', '--from', archive, '--list'))
+    .toMatchObject({ code: exitCodes.ok, out: expect.stringMatching(/group (\w{8}): .*restored from \1: /s) });
 
   for (const args of [
     ['backup', at('file'), '--data-dir', at('old/shop/node-1')],

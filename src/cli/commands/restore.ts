@@ -53,7 +53,8 @@ export const restore = command({
     if (from === undefined) await fromFile(options, context);
     else if (file !== undefined) throw wrong('Choose one source: a backup file, or an archive with --from.');
     else if (validator !== undefined) throw wrong('--validator is for a backup file. Leave it out with --from.');
-    else await (list ? listParts : fromArchive)(from, options, context);
+    else if (list) return listParts(from, options, context);
+    else await fromArchive(from, options, context);
     return exitCodes.ok;
   },
 });
@@ -82,6 +83,10 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
     name = onlyMesh(url, chosen(url, await listArchive(url, key), options));
     dataDir = await vacantDataDir(...name.split('/'));
   }
+  if (options.at !== undefined && options.at > Date.now()) {
+    const at = new Date(options.at).toISOString();
+    terminal.err(`--at ${at} is in the future, so this restores the latest point. Check the date and its zone.\n`);
+  }
   const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full });
   const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines });
   const { id, mesh, zone, group, asOf, losses } = restored;
@@ -89,19 +94,22 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
     ...describeRecovery(dataDir, restored, { ...options, archive: url }),
     `A program needs the same archive${options.dataDir === undefined ? '' : `, and dataDir: ${JSON.stringify(resolve(dataDir))}`}.`,
     'When it runs, start the other hosts with empty data directories. Do not restore them too.',
+    "The archive holds no exclusions and no network key. Use the latest key, and repeat each 'quorate access exclude'.",
   ];
   terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
 }
 
-async function listParts(url: string, options: Options, { terminal, json }: CommandContext): Promise<void> {
+async function listParts(url: string, options: Options, { terminal, json }: CommandContext): Promise<number> {
   const { listArchive } = await import('../../admin.ts');
   const parts = chosen(url, await listArchive(url, keyIn(options.encryptionKeyFile)), options);
   for (const part of parts) terminal.out(`${json ? toJson(part) : describe(part)}\n`);
+  return parts.some(({ failure }) => failure !== undefined) ? exitCodes.failure : exitCodes.ok;
 }
 
-function describe({ mesh, group, earliest, latest, failure }: Part): string {
+function describe({ mesh, group, restoredFrom, earliest, latest, failure }: Part): string {
   const times = failure ?? `${new Date(earliest).toISOString()} to ${new Date(latest).toISOString()}`;
-  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}: ${times}`);
+  const origin = restoredFrom === undefined ? '' : `, restored from ${restoredFrom.slice(0, 8)}`;
+  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}${origin}: ${times}`);
 }
 
 /** Returns the parts that the flags select. Throws `NOT_FOUND` if there is none. */

@@ -61,6 +61,8 @@ export interface ArchiveRestoreOptions {
 export interface ArchivedGroup {
   readonly mesh: string;
   readonly group: string;
+  /** The group that it was restored or recovered from. */
+  readonly restoredFrom?: string;
   /** The points that can be restored, in milliseconds since 1970. */
   readonly earliest: number;
   readonly latest: number;
@@ -105,6 +107,7 @@ export async function listArchive(
       groups.push({
         mesh: definition.name,
         group: part.group,
+        ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
         earliest,
         latest,
         ...(failure !== undefined && { failure }),
