@@ -5,9 +5,10 @@ import { Few, Section, useMesh } from './pieces.tsx';
 const verdicts = { ok: '', warning: ' It is nearly full.', full: ' It is full: new work is refused.' };
 
 export function Storage() {
+  const { storage } = useMesh().mesh;
   return (
     <>
-      {useMesh().mesh.storage.map(({ scope, usedBytes, quotaBytes, level, largest, archive }) => (
+      {storage.map(({ scope, usedBytes, quotaBytes, level, largest }) => (
         <Section key={scope} title={scope === 'zone' ? 'Storage of this zone' : 'Storage'}>
           <p class={level === 'full' ? 'verdict bad' : 'verdict'}>
             {byteSize(usedBytes)} of {byteSize(quotaBytes)} are in use.{verdicts[level]}
@@ -21,7 +22,6 @@ export function Storage() {
             value={usedBytes / quotaBytes}
             aria-label="in use"
           />
-          {archive !== undefined && <p>Archive: {archive}.</p>}
           <Few of={largest} most={4}>
             {(shown) => (
               <ul class="rows">
@@ -38,6 +38,14 @@ export function Storage() {
           </Few>
         </Section>
       ))}
+      {storage.map(
+        ({ scope, archive }) =>
+          archive !== undefined && (
+            <Section key={scope} title={scope === 'zone' ? 'Archive of this zone' : 'Archive'}>
+              <p class="verdict">{archive}.</p>
+            </Section>
+          ),
+      )}
     </>
   );
 }
