@@ -15,6 +15,7 @@ import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
+import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import type {
   AgentDetails,
   AgentFactory,
@@ -59,6 +60,7 @@ import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
+import { namedValuesOf } from './supervision/named-values.ts';
 import { type PlacementRequest, Placer } from './supervision/placer.ts';
 import { SpecStore } from './supervision/spec-store.ts';
 import {
@@ -102,6 +104,7 @@ const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 export class MeshAgents implements Agents {
   /** What messaging must know of these agents. */
   readonly manager: AgentManager;
+  readonly namedValues: () => NamedValue[];
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
@@ -123,6 +126,7 @@ export class MeshAgents implements Agents {
     const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
     const states = new SavedStates({ ...parts, archive, hosts: specs.hosts, authorsOf });
     this.#states = states;
+    this.namedValues = () => namedValuesOf(specs, states);
     const kinds = this.#kinds;
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>

@@ -34,6 +34,7 @@ import type { LocalMessaging, LocalMessagingOptions } from '../protocols/messagi
 import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
 import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/local-registry.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
+import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
@@ -68,7 +69,7 @@ export interface Platform<Custom> {
   /** Where this node keeps the states of agents that are not in the feeds, and how it shares them. */
   readonly states: { readonly store: OwnStore; readonly peers: StatePeers | undefined };
   /** Starts persisting the feeds. Called once, after all parts have restored their state from `former`. */
-  keep(): void;
+  keep(namedValues: () => readonly NamedValue[]): void;
   /**
    * Resolves when all writes are on disk (if this node has one) and sent to peers. Rejects with `DATA_DIR_UNUSABLE`.
    * With `gathers`, frequent writes wait up to 100 ms and are sent in one batch.
@@ -247,7 +248,7 @@ export async function assemble<Custom>(
     onUndelivered: (lost) => assembly.events.emit('undelivered', lost),
   };
   const outbox = new MeshOutbox(outboxParts);
-  platform.keep();
+  platform.keep(() => supervised.namedValues());
   // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
   lifecycle.add('tasks and workflows', async () => {

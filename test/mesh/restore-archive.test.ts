@@ -1,5 +1,5 @@
 /** Real nodes that are restored from an archive in a folder. */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
@@ -84,4 +84,44 @@ it('neither a drill nor another mesh with the same prefix harms a running one', 
   expect(existsSync(join(archive, '../refused'))).toBe(false);
   const again = await restore('again', { group: group.slice(0, 12) });
   expect([await has(again, 'a', 1), await has(again, 'b', 4)]).toEqual([true, true]);
+});
+
+it('restores the large states of a hybrid node that reaches no validators of its mesh, or names what is lost', async () => {
+  const { archive } = await place();
+  const dataDir = (name: string) => join(archive, '..', name);
+  async function device(name: string) {
+    const mesh = await node({ mode: 'hybrid', archive, dataDir: dataDir(name), coordination: { timeoutMs } });
+    const notes = mesh.agents.define('notes', ({ state, save }) => ({
+      put: (next: string) => save(next),
+      first: () => state,
+    }));
+    return { mesh, notes };
+  }
+  const states = { inline: 'abc', short: text(1).slice(0, 20_000), long: text(2) };
+  const first = await device('first');
+  await expect.poll(() => first.mesh.status().coordination.zone?.archive?.earliest).toBeDefined();
+  for (const [id, state] of Object.entries(states)) {
+    const agent = await first.notes.start({ id });
+    for (const next of [text(3), state]) await agent.put(next);
+  }
+  const group = first.mesh.status().coordination.zone?.group as string;
+  await first.mesh.stop();
+
+  expect((await restoreFromArchive(archive, dataDir('second'))).losses).toEqual([]);
+  const part = new ArchivePart(await openArchiveStores(archive, undefined), group);
+  for (const { key, bytes } of await Array.fromAsync(part.store.list('blocks/'))) {
+    if (bytes > 10_000) rmSync(join(archive, group, key));
+  }
+  expect((await restoreFromArchive(archive, dataDir('damaged'))).losses).toEqual([
+    'the archive lacks the latest state of 2 of the agents, such as long, short',
+  ]);
+  // This group's archive gets them from the restored disk.
+  const { mesh } = await device('second');
+  await expect.poll(() => mesh.status().coordination.zone?.archive?.earliest).toBeDefined();
+  await mesh.stop();
+  expect((await restoreFromArchive(archive, dataDir('third'))).losses).toEqual([]);
+  const { notes } = await device('third');
+  for (const [id, state] of Object.entries(states)) {
+    await expect.poll(async () => (await (await notes.start({ id })).first()) === state).toBe(true);
+  }
 });

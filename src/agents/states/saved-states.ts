@@ -10,6 +10,7 @@ import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { AgentId } from '../../base/value.ts';
+import type { FetchChunks } from '../../protocols/coordination/values/tree-walk.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { Archive } from './archive.ts';
 import type { ArchivedSave } from './commands.ts';
@@ -103,21 +104,33 @@ export class SavedStates {
 
   /** Returns a value from this node's disk, the validators or peers, or undefined if none of them supplies it. */
   async load(agent: AgentName, reference: ValueReference): Promise<Uint8Array | undefined> {
-    const { store, archive, peers, authorsOf, onError } = this.#parts;
+    const { store, archive, onError } = this.#parts;
     const own = await store.read(reference);
     if (own !== undefined) return own;
     // A short state is in its row.
     if (isShort(reference)) for (const save of (await archive.read(agent.id)) ?? []) this.#keepShort(save.state);
     const loading = isShort(reference) ? undefined : archive.load(reference);
     const archived = await loading?.catch(ignoring('ARCHIVE_UNAVAILABLE'));
-    const fetch = peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)]);
-    const bytes = archived ?? (await store.read(reference, fetch));
+    const bytes = archived ?? (await store.read(reference, this.#ofPeers(agent)));
     // Rejects for a cold state that is out of reach, so that nobody gives it up.
     if (bytes === undefined) await loading;
     if (bytes === undefined || !decodeLarge(bytes).ok) return undefined;
     // The agent can run without this copy.
     await store.put(bytes).catch((error: unknown) => onError(error, `keeping the state of agent ${agent.id}`));
     return bytes;
+  }
+
+  /** Returns the chunks of an agent's values, from this node's disk or from peers. */
+  chunksOf(agent: AgentName): FetchChunks {
+    return async (hashes, onChunk) => {
+      await this.store.ready();
+      const lacking = hashes.filter((hash) => {
+        const chunk = this.store.chunk(hash);
+        if (chunk !== undefined) onChunk(hash, chunk);
+        return chunk === undefined;
+      });
+      if (lacking.length > 0) await this.#ofPeers(agent)?.(lacking, onChunk);
+    };
   }
 
   /** Fetches short values from these peers, and keeps them. */
@@ -133,6 +146,11 @@ export class SavedStates {
     const reference = state && referenceIn(state);
     const stored = reference ?? (state && state.length > maxStateBytes ? this.store.putShort(state) : undefined);
     return { savedAt, lineage, stored, state: state && !stored ? inlineOf(state) : undefined };
+  }
+
+  #ofPeers(agent: AgentName): FetchChunks | undefined {
+    const { peers, authorsOf } = this.#parts;
+    return peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)]);
   }
 
   #keepShort(bytes: Uint8Array | undefined): void {

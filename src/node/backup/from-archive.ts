@@ -2,11 +2,12 @@
 
 import { join } from 'node:path';
 import * as v from 'valibot';
+import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { feedFileHead, feedRecord } from '../../crdt/feeds/feed-file.ts';
+import { feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-file.ts';
 import { withMachineForLog } from '../../migrate/load.ts';
 import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
 import { chunksFrom, inParallel } from '../../protocols/coordination/archive/blocks.ts';
@@ -31,6 +32,7 @@ import { openNewDataDir } from '../files/open-data-dir.ts';
 import { storeFile } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { chooseGroup, failureOf, groupsIn, iso } from './archived-groups.ts';
+import { restoreNamedStates, valuesAtOnce } from './named-states.ts';
 import { NewStores } from './new-stores.ts';
 import {
   explainReplay,
@@ -87,9 +89,6 @@ const restoreArguments = v.object({
   machines: machinesArgument,
   encryptionKey,
 });
-
-/** Values of up to 64 MiB are in memory while they are copied. */
-const valuesAtOnce = 4;
 
 /** Lists what an archive can restore, oldest first. Throws `ARCHIVE_UNAVAILABLE`. */
 export async function listArchive(
@@ -159,11 +158,11 @@ async function restore(
     const founder = createIdentity();
     const next = defineGroup(former.name, [founder.id], 0);
     await using stores = new NewStores();
-    const paths = new Map<string, string>();
+    const paths = new Map([[statesName, join(dataDir, statesName)]]);
     for (const name of ['rows', 'values'] as const) paths.set(name, await storeFile(dataDir, next, name));
     await stores.fill({ batches: [] }, paths, cipher);
     const tree = new RowTree(stores.get('rows'));
-    const { machine, state, envelopes, gapUntil } = await replayArchive({
+    const { machine, state, envelopes, blocks, gapUntil } = await replayArchive({
       part,
       base,
       at,
@@ -175,19 +174,30 @@ async function restore(
     const recovery = requireClock(continueGroup({ former, machine, founder, wallMs }, state), wallMs);
     const homes = await blocksOf(archive, recovery.definition.recovers);
     const missing = await countMissing(machine.values, homes, full ? stores.get('values') : undefined);
+    const [mesh = '', zone] = former.name.split('/');
+    const feedFile = Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]);
+    const stateless = await restoreNamedStates({
+      feeds: readFeedFile(feedFile, mesh, cipher).feeds,
+      agreed: machine.values,
+      part,
+      blocks,
+      isZone: zone !== undefined,
+      disk: stores.get(statesName),
+    });
     await stores.keep();
     await writeGroup(dataDir, '', recovery, {}, cipher);
-    await replaceWhole(
-      join(dataDir, feedsName),
-      Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]),
-    );
+    await replaceWhole(join(dataDir, feedsName), feedFile);
     // The key comes last, so the same command works again after an interruption.
     await replaceIdentity(dataDir, founder, cipher);
     const losses = [
       ...(missing > 0 ? [`the archive lacks ${missing} of the large values in use`] : []),
+      ...(stateless.length > 0
+        ? [
+            `the archive lacks the latest state of ${stateless.length} of the agents, such as ${stateless.slice(0, 5).join(', ')}`,
+          ]
+        : []),
       ...(gapUntil === undefined ? [] : [`the archive has no points between ${iso(state.time)} and ${iso(gapUntil)}`]),
     ];
-    const [mesh, zone] = former.name.split('/');
     return { id: founder.id, mesh, zone, group: idOf(recovery.definition), asOf: state.time, losses };
   } catch (error) {
     throw error instanceof QuorateError ? error : unusable(dataDir, error);

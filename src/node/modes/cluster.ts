@@ -26,6 +26,7 @@ import { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
 import { answerFinds, type Finds } from '../../protocols/registry/finds.ts';
 import type { RegistryDependencies } from '../../protocols/registry/local-registry.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
+import type { NamedValue } from '../../protocols/replication/feed-journal.ts';
 import { HeldPart } from '../../protocols/replication/held-part.ts';
 import { Replication } from '../../protocols/replication/replication.ts';
 import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
@@ -329,12 +330,17 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return this.#host.journal?.former.filter(({ author }) => !this.#gatekeeper.excluded.has(author)) ?? [];
   }
 
-  keep(): void {
+  keep(namedValues: () => readonly NamedValue[]): void {
     this.#replication.flushNow();
     const { journal } = this.#host;
     const { entries } = this.#stores;
-    entries.onNodes(() => journal?.eraseLater());
-    journal?.start(this.#store, () => this.states.store.flush(), {
+    if (journal === undefined) return;
+    journal.namedValues = () => {
+      this.#replication.flushNow('entries');
+      return namedValues();
+    };
+    entries.onNodes(() => journal.eraseLater());
+    journal.start(this.#store, () => this.states.store.flush(), {
       isLive: (author) => entries.livenessOf(author) === 'live',
       isSuperseded: (feed) => {
         this.#replication.flushNow('entries');

@@ -42,7 +42,11 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
 }
 
 /** Returns an `agents` that rejects all operations. Placement needs the state of the whole mesh. */
-export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<void>; stuck(): undefined } {
+export function noAgents(): MeshParts<unknown>['agents'] & {
+  close(): Promise<void>;
+  stuck(): undefined;
+  namedValues(): [];
+} {
   const refuse = (name: keyof Agents) => (): never => {
     const message = `agents.${name} needs a node that knows the whole mesh, and this one holds only its zone (replicate: 'zone'). Call it on another node, or start this one with replicate: 'all'. Agents of registry.register work here too.`;
     throw new QuorateError('NOT_PERMITTED', message, { name });
@@ -67,6 +71,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     resume: refuse('resume'),
     list: () => [],
     stuck: () => undefined,
+    namedValues: () => [],
     drain: async () => undefined,
     close: async () => undefined,
   };

@@ -9,6 +9,7 @@
  */
 
 import { ignoring, whenSettled } from '../../base/catching.ts';
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, every, type Timer } from '../../base/runtime/clock.ts';
@@ -16,6 +17,7 @@ import { type FormerFeed, feedFileHead, feedRecord, readFeedFile } from '../../c
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
 import type { Position } from '../../crdt/feeds/replicas.ts';
+import type { Hash } from '../../storage/chunk-store.ts';
 import { eraseAfterMs } from '../../storage/erasure.ts';
 import type { LogFile, LogFiles } from '../../storage/log-files.ts';
 import { unusable } from '../../storage/whole-file.ts';
@@ -57,10 +59,20 @@ export interface Succession {
   isSuperseded(feed: Pick<FormerFeed, 'author' | 'entries'>): boolean;
 }
 
+/** A value that an entry names by its hash. */
+export interface NamedValue {
+  readonly value: ValueReference;
+  /** Whether the validators may lack it, and a live node has it. */
+  readonly isAtRisk: boolean;
+  readonly fetch: (hashes: readonly Hash[], onChunk: (hash: Hash, chunk: Uint8Array) => void) => Promise<unknown>;
+}
+
 /** The feeds of `entries` that the file holds, for a copy elsewhere. */
 export interface JournalMirror {
   /** Rises whenever the file is replaced. Only that drops feeds. */
   readonly rewrites: number;
+  /** Call it just before the others. It signs pending writes, so that the feeds name these values. */
+  namedValues(): readonly NamedValue[];
   heads(): ReadonlyMap<NodeId, Position>;
   envelopesAfter(author: NodeId, known: Position | undefined): readonly Uint8Array[];
   /** Those from the previous run. */
@@ -70,6 +82,7 @@ export interface JournalMirror {
 
 export class FeedJournal implements JournalMirror {
   rewrites = 0;
+  namedValues: JournalMirror['namedValues'] = () => [];
   readonly #watchers = new Set<Parameters<JournalMirror['watch']>[0]>();
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;

@@ -1,7 +1,7 @@
 /** Supervised agents live in feeds, outside the agreed state. So the archive mirrors that part of a node's journal. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isBefore, type Position } from '../../../crdt/feeds/replicas.ts';
-import type { JournalMirror } from '../../replication/feed-journal.ts';
+import type { JournalMirror, NamedValue } from '../../replication/feed-journal.ts';
 import type { ArchivedFeeds } from './format.ts';
 
 type Heads = ReadonlyMap<NodeId, Position>;
@@ -14,6 +14,13 @@ const lacks = (archived: Heads, author: NodeId, head: Position): boolean => {
   const known = archived.get(author);
   return known === undefined || isBefore(known, head);
 };
+
+export interface TakenFeeds {
+  readonly feeds: ArchivedFeeds;
+  readonly named: readonly NamedValue[];
+  /** Call it once the entry is written. */
+  readonly onWritten?: () => void;
+}
 
 export class FeedBacklog {
   readonly #journal: JournalMirror | undefined;
@@ -54,10 +61,11 @@ export class FeedBacklog {
     }
   }
 
-  /** Returns the feeds for the next entry, and a function to call once that is written. */
-  take(archived: Heads, isSnapshot: boolean): readonly [ArchivedFeeds, () => void] {
+  /** Returns the feeds for the next entry. */
+  take(archived: Heads, isSnapshot: boolean): TakenFeeds {
     const journal = this.#journal;
-    if (journal === undefined) return [{ areWhole: isSnapshot, heads: [], envelopes: [] }, () => undefined];
+    if (journal === undefined) return { feeds: { areWhole: isSnapshot, heads: [], envelopes: [] }, named: [] };
+    const named = journal.namedValues();
     const { rewrites } = journal;
     // Only a rewrite drops feeds.
     const areWhole = isSnapshot || rewrites !== this.#rewrites;
@@ -70,6 +78,6 @@ export class FeedBacklog {
     const onWritten = (): void => {
       this.#rewrites = rewrites;
     };
-    return [{ areWhole, heads, envelopes }, onWritten];
+    return { feeds: { areWhole, heads, envelopes }, named, onWritten };
   }
 }

@@ -43,6 +43,8 @@ export interface Replayed {
   readonly state: Replicated;
   /** The records of a node's file of feeds. */
   readonly envelopes: readonly Uint8Array[];
+  /** The blocks that the log lists up to the point. They include the values that those feeds name. */
+  readonly blocks: ReadonlySet<Hash>;
   /** Set if the log has a gap at the point: the time from which it goes on. */
   readonly gapUntil: number | undefined;
 }
@@ -70,26 +72,28 @@ class Replay {
     const end = await part.lastEntry(base.entry.number);
     const { machine, state } = await this.#begin();
     let envelopes: Uint8Array[] = [];
+    const blocks = new Set(base.snapshot.blocks.map(({ hash }) => hash));
+    const result = (gapUntil?: number): Replayed => ({ machine, state, envelopes, blocks, gapUntil });
     let last: SignedEntry | undefined;
     for await (const entry of part.entries(base.snapshot.from)) {
       if (entry === undefined) break;
       const isGap = last !== undefined && entry.seq - entry.batches.length !== last.seq;
-      if (isGap && entry.snapshot.length > 0 && entry.writtenAt > at)
-        return { machine, state, envelopes, gapUntil: entry.writtenAt };
+      if (isGap && entry.snapshot.length > 0 && entry.writtenAt > at) return result(entry.writtenAt);
       if (isGap || entry.previous !== (last?.hash ?? entry.previous)) break;
       this.#checkAuthor(entry, state);
       if (entry.writtenAt <= at) {
+        for (const { hash } of entry.blocks) blocks.add(hash);
         if (entry.feeds.areWhole) envelopes = [];
         for (const envelope of entry.feeds.envelopes) envelopes.push(new Uint8Array(envelope));
       }
-      if (!this.#execute(entry, state)) return { machine, state, envelopes, gapUntil: undefined };
+      if (!this.#execute(entry, state)) return result();
       if (tree.store.queuedBytes > maxQueuedBytes) await tree.store.flush();
       last = entry;
       if (entry.number >= base.entry.number) this.#soundUntil = entry.writtenAt;
       // A mesh that still runs would keep the replay going.
-      if (entryKey(entry.number) === end?.key) return { machine, state, envelopes, gapUntil: undefined };
+      if (entryKey(entry.number) === end?.key) return result();
     }
-    if (at <= this.#soundUntil) return { machine, state, envelopes, gapUntil: undefined };
+    if (at <= this.#soundUntil) return result();
     throw this.#damaged(
       `${entryKey(last === undefined ? base.snapshot.from : last.number + 1)} is missing or was changed`,
     );

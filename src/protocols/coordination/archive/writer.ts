@@ -2,6 +2,7 @@
  * Appends to an archive's log, for as long as no other validator does. Each entry is created only if its number is
  * free, so of two writers one finds out, and nothing is overwritten. An entry comes after all blocks that it needs.
  */
+
 import { reportUnless } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -12,7 +13,7 @@ import type { ArchivedValues } from './archived-values.ts';
 import type { Backlog, Decided } from './backlog.ts';
 import { BatchUploads } from './batch-uploads.ts';
 import { type RoundParts, UploadRound } from './blocks.ts';
-import type { FeedBacklog } from './feed-backlog.ts';
+import type { FeedBacklog, TakenFeeds } from './feed-backlog.ts';
 import {
   type ArchivedSnapshot,
   type BlockLinks,
@@ -24,6 +25,7 @@ import {
   snapshotKey,
 } from './format.ts';
 import type { LogView } from './log-view.ts';
+import { uploadNamed } from './named-values.ts';
 import type { ArchivePart } from './part.ts';
 import { snapshotIntervalMs } from './retention.ts';
 import { SnapshotUpload } from './snapshot-upload.ts';
@@ -47,6 +49,8 @@ export interface WriterParts extends ArchiveSettings {
   readonly values: ArchivedValues;
   readonly signal: AbortSignal;
 }
+
+type UploadedFeeds = TakenFeeds & { readonly blocks: readonly BlockLinks[] };
 
 /** `more`: there is work left that need not wait. `displaced`: the next entry exists already. */
 export type Written = 'more' | 'rest' | 'displaced';
@@ -180,14 +184,16 @@ export class ArchiveWriter {
     const keepMs = Math.min(Math.ceil(this.#parts.keepMs), Number.MAX_SAFE_INTEGER);
     const number = log.number + 1;
     const { stable, borrows, rowBytes, from = number } = upload;
-    const blocks = log.below(upload.roots);
+    const taken = await this.#takeFeeds(true);
+    const named = [...taken.named.map(({ value }) => value.hash), ...taken.blocks.flatMap(({ children }) => children)];
+    const blocks = [...log.below([...upload.roots, ...named]), ...taken.blocks];
     const snapshot = { stable, borrows, rowBytes, from, blocks };
     const bytes = encodeSnapshot(snapshot);
     const { seq, time } = upload.from === undefined ? upload : log;
     const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, keepMs, hash: hashOf(bytes) };
     await this.#hedged(bytes, () => part.store.put(snapshotKey(name), bytes, signal));
     await this.#hedged(source.definition, () => stores.root.create(groupKey(source.group), source.definition, signal));
-    const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot);
+    const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot, taken);
     this.dropUploads();
     return isWritten;
   }
@@ -208,9 +214,18 @@ export class ArchiveWriter {
     return Math.max(time, Math.ceil(this.#parts.source.replica().time));
   }
 
-  async #append(content: Partial<Entry>, snapshot?: ArchivedSnapshot): Promise<boolean> {
+  /** Resolves when the store has the values that the feeds name. */
+  async #takeFeeds(isSnapshot: boolean): Promise<UploadedFeeds> {
+    const { feeds, log, source } = this.#parts;
+    const taken = feeds.take(log.feeds, isSnapshot);
+    const round = new UploadRound({ ...this.#target([]), isLate: () => false });
+    await uploadNamed(taken.named, source.values, round);
+    return { ...taken, blocks: round.added };
+  }
+
+  async #append(content: Partial<Entry>, snapshot?: ArchivedSnapshot, taken?: UploadedFeeds): Promise<boolean> {
     const { log, part, source, signal } = this.#parts;
-    const [feeds, onWritten] = this.#parts.feeds.take(log.feeds, snapshot !== undefined);
+    const { feeds, blocks, onWritten } = taken ?? (await this.#takeFeeds(false));
     const epochs = [...source.replica().state.epochProofs];
     const [entry, bytes] = signEntry(
       {
@@ -221,10 +236,10 @@ export class ArchiveWriter {
         seq: log.seq,
         time: log.time,
         batches: [],
-        blocks: [],
         snapshot: [],
         feeds,
         ...content,
+        blocks: [...(content.blocks ?? []), ...blocks],
         // A restore may begin with a snapshot's entry.
         proofs: [...epochs.slice(snapshot === undefined ? this.#provedEpochs : 0), ...(content.proofs ?? [])],
       },
@@ -236,7 +251,7 @@ export class ArchiveWriter {
     if (!isNew && (await part.entries(entry.number).next()).value?.hash !== entry.hash) return false;
     signal.throwIfAborted();
     log.apply(entry, snapshot);
-    onWritten();
+    onWritten?.();
     this.#provedEpochs = epochs.length;
     return true;
   }
