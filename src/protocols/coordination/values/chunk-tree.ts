@@ -13,6 +13,7 @@ import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { allocateChunk } from '../../../p2p/chunks/frames.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 
 /** The bytes of data in a chunk; the last may have fewer. A cut follows where the hash has 12 leading zeros. */
@@ -117,7 +118,7 @@ export async function referenceTo(value: Uint8Array, clock: Pick<Clock, 'now'>):
 
 function dataChunk(piece: Uint8Array | undefined): Uint8Array | undefined {
   if (piece === undefined) return undefined;
-  const chunk = new Uint8Array(1 + piece.length);
+  const chunk = allocateChunk(1 + piece.length);
   chunk.set(piece, 1);
   return chunk;
 }

@@ -24,7 +24,7 @@ interface Stored extends Pick<Shape, 'level' | 'bytes'> {
   readonly isWhole: boolean;
 }
 
-interface Watch extends Disposable {
+export interface Watch extends Disposable {
   readonly hash: Hash;
   wasDeleted: boolean;
 }

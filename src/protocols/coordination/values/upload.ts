@@ -2,6 +2,7 @@
  * One value on its way to the validators. Each is asked to keep it, and then fetches the chunks that it lacks. The
  * upload ends as soon as a quorum has it. The others get the rest from those.
  */
+import { keepNewest } from '../../../base/collections/newest.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Group } from '../../pbft/group.ts';
@@ -9,6 +10,9 @@ import { quorum } from '../../pbft/quorum.ts';
 import type { UploadOptions } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import type { ValueFrame } from './frames.ts';
+
+/** About 2 MB. Validators ask for the same chunks at about the same time. */
+const maxRecent = 256;
 
 export class Upload {
   readonly value: CutValue;
@@ -20,6 +24,7 @@ export class Upload {
   readonly #advanced = new Set<NodeId>();
   /** The bytes that each validator has fetched. */
   readonly #fetched = new Map<NodeId, number>();
+  readonly #recent = new Map<Hash, Uint8Array>();
 
   constructor(value: CutValue, options: UploadOptions, group: () => Group | undefined) {
     this.value = value;
@@ -37,8 +42,9 @@ export class Upload {
   }
 
   chunk(hash: Hash, peer: NodeId): Uint8Array | undefined {
-    const chunk = this.value.chunk(hash);
+    const chunk = this.#recent.get(hash) ?? this.value.chunk(hash);
     if (chunk === undefined || this.#group()?.validators.includes(peer) !== true) return chunk;
+    keepNewest(this.#recent, hash, chunk, maxRecent);
     const fetched = (this.#fetched.get(peer) ?? 0) + chunk.length;
     this.#fetched.set(peer, fetched);
     // One that fetches the value again and again, and never confirms, makes no progress.

@@ -11,7 +11,7 @@ import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { type ChunkStore, type Hash, isHash } from '../../../storage/chunk-store.ts';
 import { cut, type Part, shapeOf } from './chunk-tree.ts';
-import { CountedChunks } from './counted-chunks.ts';
+import { CountedChunks, type Watch } from './counted-chunks.ts';
 import { assemble, dataPartsOf, type FetchChunks, type Flaw, localFirst } from './tree-walk.ts';
 
 /** Chunks are fetched this many at a time (about 3 MB), and more only while the disk keeps up. */
@@ -113,7 +113,6 @@ export class ValueStore {
       if (shapeOf(chunk) === undefined) isMalformed = true;
       else arrived.set(hash, chunk);
     };
-    const store = (): Promise<void> => this.#pacer.run(this.#putAll(arrived), signal);
     const parts = await dataPartsOf(reference, (hashes, onChunk) =>
       this.#inBatches(hashes, signal, (batch) =>
         source(batch, (hash, chunk) => {
@@ -123,12 +122,24 @@ export class ValueStore {
       ),
     );
     const data = typeof parts === 'string' ? [] : [...new Set(parts.map(({ hash }) => hash))];
-    if (data.length === 0) await store();
-    await this.#inBatches(data, signal, (batch) => source(batch, take).finally(store));
-    const flaw = typeof parts === 'string' ? parts : await this.#pacer.run(this.#flawOf(parts), signal);
-    if (isMalformed || flaw === 'malformed') return 'malformed';
-    if (flaw === 'incomplete' || top.wasDeleted) return 'incomplete';
-    this.#chunks.markWhole(reference.hash);
+    await this.#inBatches(data, signal, async (batch) => {
+      let isLast = false;
+      try {
+        await source(batch, take);
+        isLast = batch.at(-1) === data.at(-1);
+      } finally {
+        if (!isLast) await this.#pacer.run(this.#putAll(arrived), signal);
+      }
+    });
+    return await this.#pacer.run(this.#finish(top, arrived, isMalformed ? 'malformed' : parts), signal);
+  }
+
+  /** The last chunks and the mark are stored in one step, so they share a sync. */
+  *#finish(top: Readonly<Watch>, last: Map<Hash, Uint8Array>, parts: readonly Part[] | Flaw): Sliced<'whole' | Flaw> {
+    yield* this.#putAll(last);
+    const flaw = typeof parts === 'string' ? parts : yield* this.#flawOf(parts);
+    if (flaw !== undefined || top.wasDeleted) return flaw ?? 'incomplete';
+    this.#chunks.markWhole(top.hash);
     return 'whole';
   }
 
@@ -213,7 +224,7 @@ export class ValueStore {
       const stored = this.#chunks.describe(part.hash);
       if (stored === undefined) flaw = 'incomplete';
       else if (stored.level !== 0 || stored.bytes !== part.bytes) return 'malformed';
-      if (index % 32 === 31) yield;
+      if ((index + 1) % batchChunks === 0) yield;
     }
     return flaw;
   }
