@@ -140,6 +140,35 @@ test('three validators upload each byte once, and an edited value only in part',
   expect((await restored(frozen(world.store))).values.map((value) => (value as number[])[1])).toEqual([2]);
 });
 
+test.each([3, 4])(
+  'a new value is one pack, which is repaired and woken; edits are not: %i validators',
+  async (nodes) => {
+    await using world = await archivedMesh({ nodes, validators: nodes }, { coldAfterMs: 5_000 });
+    const { store } = world;
+    const mesh = world.nodes[0] as Mesh;
+    const map = mesh.coordination.map<[Uint8Array, number]>('values');
+    const bytes = seededRng(3).bytes(1_000_000);
+    const costOf = async (edit: number) => {
+      const [before, { bytesWritten }] = [new Set(store.objects.keys()), store];
+      await map.set('key', [bytes, edit]);
+      await world.advance(3_000);
+      const blocks = [...store.objects.keys()].filter((key) => key.includes('/blocks/') && !before.has(key));
+      return { blocks, bytes: store.bytesWritten - bytesWritten };
+    };
+    await map.get('key');
+    await world.advance(5_000);
+    const { blocks } = await costOf(1);
+    expect(blocks).toHaveLength(2);
+    for (const key of blocks) store.objects.delete(key);
+    await world.advance(5_000);
+    expect(mesh.status().coordination.coldBytes).toBeGreaterThan(bytes.length);
+    expect((await map.get('key'))?.value[1]).toBe(1);
+    await costOf(2);
+    expect((await costOf(3)).bytes).toBeLessThan(bytes.length / 3);
+    expect((await restored(frozen(store))).values.map((value) => (value as number[])[1])).toEqual([3]);
+  },
+);
+
 test('a store that stays slow still gets everything', async () => {
   await using world = await archivedMesh({ nodes: 3 });
   const { write, check } = writing(world);

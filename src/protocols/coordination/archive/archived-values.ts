@@ -1,16 +1,28 @@
 /** A validator's large values in the archive: in its group's part, or still in that of an ancestor. */
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { FetchChunks } from '../values/tree-walk.ts';
 import type { ValueArchive } from '../values/value-archive.ts';
 import type { ArchiveSource } from './archive.ts';
-import { blocksFrom, chunksFrom, inParallel, ofChunk, type ReadBlock, type UploadRound } from './blocks.ts';
+import {
+  blocksFrom,
+  chunksFrom,
+  inParallel,
+  ofChunk,
+  type ReadBlock,
+  type Uploaded,
+  type UploadRound,
+} from './blocks.ts';
 import { blockKey, encodeBlock } from './format.ts';
 import type { LogView } from './log-view.ts';
+import { fetchFrom, listsInPack, maxPackBytes, packFrom, packName, SeenLists } from './packs.ts';
 import type { ArchivePart } from './part.ts';
 
 /** For each value. Many values cool at once, and their checks must not crowd out the uploads. */
 const checksAtOnce = 2;
+/** About as many bytes as `uploadsAtOnce` other blocks, so that a slow store finishes one as often. */
+const packsAtOnce = 6;
 
 export interface ArchivedValuesParts {
   readonly source: ArchiveSource;
@@ -27,6 +39,8 @@ export class ArchivedValues implements ValueArchive {
   readonly coldAfterMs: number;
   readonly #parts: ArchivedValuesParts;
   readonly #listeners = new Set<() => void>();
+  readonly #seen = new SeenLists();
+  readonly #packing = new Semaphore(packsAtOnce);
   #log: LogView | undefined;
   #inherited: ReadonlyMap<Hash, ArchivePart> = new Map();
 
@@ -66,7 +80,10 @@ export class ArchivedValues implements ValueArchive {
   async confirm(value: ValueReference, signal: AbortSignal): Promise<boolean> {
     const { source, part } = this.#parts;
     const blocks = this.#log?.below([value.hash]) ?? [];
-    const own = blocksFrom(source.chunks(signal).fetch, ofChunk);
+    const { fetch } = source.chunks(signal);
+    const packed = new Map(
+      blocks.filter(({ children }) => children.length === 1).map(({ hash }) => [packName(hash), hash]),
+    );
     // The store has checked each upload against its checksum. Only a malicious writer could have sent other bytes.
     const trustsWriter = source.replica().state.group.f === 0;
     let isWhole = blocks.length > 0;
@@ -75,10 +92,16 @@ export class ArchivedValues implements ValueArchive {
       async ({ hash, children }) => {
         const key = blockKey(hash);
         if (trustsWriter && (await part.store.stat(key, signal)) !== undefined) return;
-        const stored = await blocksFrom(this.fetcher(signal), ofChunk)(hash);
-        const block = stored ?? (await own(hash));
-        if (block === undefined || block.children.join() !== children.join()) isWhole = false;
-        else if (stored === undefined) await part.store.put(key, encodeBlock([...block.chunks.values()], 0), signal);
+        const list = packed.get(hash);
+        const read = async (from: FetchChunks): Promise<ReadonlyMap<Hash, Uint8Array> | undefined> => {
+          if (list !== undefined) return packFrom(from, list);
+          const block = await blocksFrom(from, ofChunk)(hash);
+          return [block?.children.join(), packName(hash)].includes(children.join()) ? block?.chunks : undefined;
+        };
+        if ((await read(fetchFrom(await part.block(hash, signal)))) !== undefined) return;
+        const own = await read(fetch);
+        if (own === undefined) isWhole = false;
+        else await part.store.put(key, encodeBlock([...own.values()], 0), signal);
       },
       checksAtOnce,
     );
@@ -89,7 +112,7 @@ export class ArchivedValues implements ValueArchive {
     return chunksFrom(async (hash) => {
       for (const home of this.#homesOf(hash)) {
         const chunks = await home.block(hash, signal);
-        if (chunks.has(hash)) return chunks;
+        if (chunks.has(hash) || chunks.keys().some((list) => packName(list) === hash)) return chunks;
       }
       return undefined;
     });
@@ -107,11 +130,43 @@ export class ArchivedValues implements ValueArchive {
     const { source, signal } = this.#parts;
     const supply = source.chunks(signal);
     const ofValidators = blocksFrom(supply.fetch, ofChunk);
-    const ofArchive: ReadBlock = (hash) => blocksFrom(this.fetcher(signal), ofChunk)(hash);
+    const ofArchive = this.#blockReader();
     const [first, second] = this.#inherited.has(value.hash) ? [ofArchive, ofValidators] : [ofValidators, ofArchive];
-    const outcome = await round.upload(value.hash, async (hash) => (await first(hash)) ?? second(hash));
+    const read: ReadBlock = async (hash) => (await first(hash)) ?? second(hash);
+    const outcome = (await this.#uploadPacked(value, round, supply.fetch)) ?? (await round.upload(value.hash, read));
     signal.throwIfAborted();
     if (outcome !== 'missing') return outcome === 'done';
     return supply.isExhausted() || source.values.stateOf(value) !== 'used';
+  }
+
+  /** Returns undefined unless the value is new, of the right size, and whole on the validators' disks. */
+  async #uploadPacked(value: ValueReference, round: UploadRound, fetch: FetchChunks): Promise<Uploaded | undefined> {
+    if (value.bytes > maxPackBytes || this.has(value) === true) return undefined;
+    const top = new Map<Hash, Uint8Array>();
+    await fetch([value.hash], (hash, chunk) => top.set(hash, chunk));
+    const lists = listsInPack(top.get(value.hash));
+    const isNew = this.#seen.claim(value.hash, lists) && !lists.some((list) => this.#log?.blocks.has(list));
+    if (lists.length === 0 || !isNew) return undefined;
+    const read: ReadBlock = async (hash) => {
+      if (hash === value.hash) return { chunks: top, children: [packName(hash)] };
+      const chunks = await packFrom(fetch, value.hash);
+      return chunks && { chunks, children: [] };
+    };
+    await this.#packing.acquire(this.#parts.signal);
+    const packed = await round.upload(packName(value.hash), read).finally(() => this.#packing.release());
+    if (packed === 'missing') return undefined;
+    return packed === 'done' ? round.upload(value.hash, read) : packed;
+  }
+
+  /** A fetcher keeps all that it has read. So blocks share one only if they may be in one pack. */
+  #blockReader(): ReadBlock {
+    const shared = new Map<Hash, FetchChunks>();
+    return async (hash) => {
+      const fetch = shared.get(hash) ?? this.fetcher(this.#parts.signal);
+      shared.delete(hash);
+      const block = await blocksFrom(fetch, ofChunk)(hash);
+      for (const list of listsInPack(block?.chunks.get(hash))) shared.set(list, fetch);
+      return block;
+    };
   }
 }

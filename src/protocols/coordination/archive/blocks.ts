@@ -11,6 +11,7 @@ import { decodePage } from '../../../storage/tree/page.ts';
 import { shapeOf } from '../values/chunk-tree.ts';
 import type { FetchChunks } from '../values/tree-walk.ts';
 import { type BlockLinks, blockKey, encodeBlock } from './format.ts';
+import { listsInPack, packName } from './packs.ts';
 
 const requestsAtOnce = 16;
 /** An upload mostly waits: for its chunks, for the store, and for the check of the part's key. */
@@ -44,14 +45,27 @@ export const blocksFrom =
     return chunks.size > children.length ? { chunks, children: [] } : undefined;
   };
 
-/** Returns a reader that finds a leaf in the block of its parent. So it must be asked for that first. */
+/** Returns a reader that finds a leaf in the block of its parent, and a list also in its pack. So it must be asked for that first. */
 export function chunksFrom(block: (hash: Hash) => Promise<ReadonlyMap<Hash, Uint8Array> | undefined>): FetchChunks {
   const seen = new Map<Hash, Uint8Array>();
+  /** For each list, what loads the packs that may have it. */
+  const packs = new Map<Hash, (() => Promise<void>)[]>();
+  const load = async (hash: Hash): Promise<void> => {
+    for (const [name, chunk] of (await block(hash)) ?? []) seen.set(name, chunk);
+  };
   return (hashes, onChunk) =>
     inParallel(hashes, async (hash) => {
-      if (!seen.has(hash)) for (const [name, chunk] of (await block(hash)) ?? []) seen.set(name, chunk);
+      for (const loadPack of packs.get(hash) ?? []) if (!seen.has(hash)) await loadPack();
+      if (!seen.has(hash)) await load(hash);
       const chunk = seen.get(hash);
-      if (chunk !== undefined) onChunk(hash, chunk);
+      if (chunk === undefined) return;
+      let loading: Promise<void> | undefined;
+      const loadOwn = (): Promise<void> => {
+        loading ??= load(packName(hash));
+        return loading;
+      };
+      for (const list of listsInPack(chunk)) packs.set(list, [...(packs.get(list) ?? []), loadOwn]);
+      onChunk(hash, chunk);
     });
 }
 
