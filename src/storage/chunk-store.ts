@@ -60,7 +60,8 @@ export class MemoryChunkStore implements ChunkStore {
 
   put(name: string, bytes: Uint8Array): void {
     this.delete(name);
-    this.#chunks.set(name, bytes);
+    // A view must not keep a much larger buffer alive.
+    this.#chunks.set(name, 2 * bytes.length < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes);
     this.bytes += bytes.length;
   }
 

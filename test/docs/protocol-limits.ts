@@ -16,6 +16,11 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['hashes that wait for an answer on one channel', 'maxWindow', 'chunkProtocol'],
     ['silence after which a peer that owes a chunk is given up', 'unansweredMs', 'ChunkLink'],
     ['uploads of one client at once. A validator works on twice as many', 'maxUploads'],
+    ['a frame of a push', 'pushFrameBytes'],
+    ['pushed chunks in flight to one validator', 'maxPushBytes'],
+    ["pushed chunks of one peer in a validator's memory", 'maxStagedPerPeer'],
+    ['those of all peers', 'maxStagedBytes'],
+    ['time for which they stay there', 'stagedMs'],
     ['time for which a validator keeps a released value', 'graceMs', 'GroupValues'],
   ],
   'docs/protocol/documents.md': [

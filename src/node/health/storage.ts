@@ -95,8 +95,14 @@ export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf):
   yield* ofArchive(status, nameOf);
 }
 
-function* ofOwnCopy({ missingValues = 0, lostValues = 0, damagedAt }: OrderingStatus, now: number): Generator<Finding> {
-  if (lostValues > 0) {
+function* ofOwnCopy(
+  { missingValues = 0, lostValues = 0, strandedValues = 0, damagedAt }: OrderingStatus,
+  now: number,
+): Generator<Finding> {
+  if (strandedValues > 0) {
+    const found = `large values are only in an archive that the validator here was started without: ${strandedValues.toLocaleString('en-US')}`;
+    yield fail('values', found, 'Reading those values fails. Set archive (--archive) again.');
+  } else if (lostValues > 0) {
     const found = `large values, or chunks of them, are damaged or missing here, and no running validator has them: ${lostValues.toLocaleString('en-US')}`;
     const advice =
       "Reading those values fails. Start the validators that are down. If the mesh had an archive, they may be there: set archive (--archive) again. Otherwise write the values again, delete what holds them, or go back to a backup with 'quorate recover'.";

@@ -86,6 +86,8 @@ export interface OrderingStatus {
   readonly missingValues?: number | undefined;
   /** How many of those no other running validator has either. */
   readonly lostValues?: number | undefined;
+  /** How many of those are in an archive that the validator here was started without. */
+  readonly strandedValues?: number | undefined;
   /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
   readonly damagedAt?: number | undefined;
   /** Set if this node or a validator has the option `archive`. A page does not know it. */

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { GroupValidators } from '../../../src/protocols/coordination/group/group-validators.ts';
+import { statusOf } from '../../../src/protocols/coordination/group/status.ts';
 import { wakesProtocol } from '../../../src/protocols/coordination/values/frames.ts';
 import { FakeArchive } from '../../protocols/coordination/values/fake-archive.ts';
 import { joined, noise } from '../../protocols/coordination/values/samples.ts';
@@ -143,7 +144,7 @@ test.each(['data', 'list'] as const)('damage on all disks is repaired from the a
 });
 
 test.each(['deleted', 'changed', 'no option'])('a cold value counts as lost: %s', async (how) => {
-  const { archive, scene, world, all, restartAll } = await start();
+  const { archive, scene, world, ids, all, restartAll } = await start();
   if (how === 'deleted') archive.chunks.clear();
   else if (how === 'changed') {
     for (const [hash, chunk] of archive.chunks)
@@ -154,6 +155,11 @@ test.each(['deleted', 'changed', 'no option'])('a cold value counts as lost: %s'
   } else {
     archive[Symbol.dispose]();
     await restartAll();
+    for (const node of [scene.client, scene.node(ids[0])]) {
+      const failure = { code: 'ARCHIVE_UNAVAILABLE', message: expect.stringContaining('--archive') };
+      await expect(world.settled(mapAt(node).get('k'), 200)).rejects.toMatchObject(failure);
+    }
+    expect(statusOf(scene.node(ids[2]).ordering, false).strandedValues).toBe(1);
   }
   await world.run(70_000);
   expect([all('lost'), all('coldBytes')]).toEqual([each, none]);

@@ -109,6 +109,7 @@ test('a validator stores nothing that was not reserved', async () => {
   const [over, onUnknown] = [new AbortController(), vi.fn()];
   const upload = scene.client.ordering.values.upload(cutNow(a), {
     signal: over.signal,
+    reserved: Promise.resolve(true),
     onProgress: vi.fn(),
     onUnknown,
   });

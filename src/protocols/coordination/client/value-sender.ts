@@ -1,5 +1,5 @@
 /**
- * Sends commands that have large values: reserves each value, uploads it, and orders the command with references.
+ * Sends commands that have large values: reserves and uploads each value, and then orders the command with references.
  *
  * Other commands overtake an upload, except those of the same lane. Uploads of one lane run side by side, and only
  * their commands wait for each other.
@@ -146,9 +146,11 @@ export class ValueSender {
     signal.throwIfAborted();
     sending.cuts.set(bytes, value);
     this.#join(value.reference, sending);
-    const answer = await this.#reserve(value.reference, sending, signal);
-    if (!answer.ok) return answer;
-    onProgress();
+    const reserving = this.#reserve(value.reference, sending, signal);
+    const reserved = reserving.then(({ ok }) => {
+      onProgress();
+      return ok;
+    });
     let reservedAt = clock.now();
     const renewAfter = (ms: number): void => {
       if (clock.now() < reservedAt + ms) return;
@@ -156,16 +158,18 @@ export class ValueSender {
       // If it fails and the reservation has ended, the upload stalls and reports that.
       ignorePromise(this.#reserve(value.reference, sending, signal));
     };
-    await ordering.values.upload(value, {
+    const uploading = ordering.values.upload(value, {
       signal,
+      reserved,
       onProgress: () => {
         onProgress();
         renewAfter(renewMs);
       },
       onUnknown: () => renewAfter(sending.isShared ? 0 : 5_000),
     });
+    const [answer] = await Promise.all([reserving, reserved, uploading]);
     onProgress();
-    return undefined;
+    return answer.ok ? undefined : answer;
   }
 
   async #reserve(value: ValueReference, { options }: Sending, signal: AbortSignal): Promise<Answer> {

@@ -48,6 +48,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     ...(values !== undefined && values.coldBytes > 0 && { coldBytes: values.coldBytes }),
     ...(missingValues > 0 && { missingValues }),
     ...(lostValues > 0 && { lostValues }),
+    ...(lostValues > 0 && values?.stranded && { strandedValues: values.stranded }),
     ...(damagedAt !== undefined && { damagedAt }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };

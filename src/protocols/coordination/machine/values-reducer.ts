@@ -1,6 +1,6 @@
 /**
- * Reservations of large values. A node reserves a value before it uploads it, so the quota refuses before anything is
- * sent. A reservation ends when its node uses the value, releases it, or lets it expire.
+ * Reservations of large values. Validators store only what a node has reserved, so the quota refuses before anything is
+ * written. A reservation ends when its node uses the value, releases it, or lets it expire.
  */
 import * as v from 'valibot';
 import { encodeReference, maxLargeValueBytes, type ValueReference } from '../../../base/encoding/value-reference.ts';

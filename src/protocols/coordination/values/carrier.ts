@@ -8,6 +8,8 @@ export const maxUploads = 32;
 
 export interface UploadOptions {
   readonly signal: AbortSignal;
+  /** Resolves when the reservation is answered. If that is with false, the upload ends. */
+  readonly reserved: Promise<boolean>;
   /** Called whenever a quorum is nearer to having the value. */
   onProgress(): void;
   /** Called when a validator does not know the value. Its reservation may have ended. */
@@ -21,7 +23,7 @@ export interface Loading {
 }
 
 export interface ValueCarrier {
-  /** Resolves when a quorum has this reserved value on disk. It keeps trying until `signal` aborts. */
+  /** Resolves when a quorum has this value on disk. It keeps trying until `signal` aborts. */
   upload(value: CutValue, options: UploadOptions): Promise<void>;
   /** Returns a function that asks each validator once. It rejects with `ARCHIVE_UNAVAILABLE` for a cold value out of reach. */
   fetcher(signal: AbortSignal, loading: Loading): FetchChunks;

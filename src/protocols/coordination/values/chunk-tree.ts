@@ -78,6 +78,9 @@ const sizeOf = (parts: readonly Part[]): number => parts.reduce((sum, part) => s
 /** A value that was cut. It keeps the value's bytes, and copies a chunk only when that is asked for. */
 export interface CutValue {
   readonly reference: ValueReference;
+  /** The lists, from the bottom up, and the pieces of the value, by the hashes of their chunks. */
+  readonly lists: ReadonlyMap<Hash, Uint8Array>;
+  readonly data: ReadonlyMap<Hash, Uint8Array>;
   chunk(hash: Hash): Uint8Array | undefined;
 }
 
@@ -108,7 +111,7 @@ export function* cut(value: Uint8Array): Sliced<CutValue> {
     }
     parts = above;
   } while (parts.length > 1);
-  return { reference: parts[0] as Part, chunk: (name) => lists.get(name) ?? dataChunk(data.get(name)) };
+  return { reference: parts[0] as Part, lists, data, chunk: (name) => lists.get(name) ?? dataChunk(data.get(name)) };
 }
 
 /** Returns the reference that these bytes have wherever they are stored. */

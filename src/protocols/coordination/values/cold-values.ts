@@ -32,8 +32,8 @@ const restMs = 1_000;
 /** One cold value is looked for in the store this often, in milliseconds. */
 const auditMs = 60_000;
 
-/** `unknown`: the archive does not have the value. `unavailable`: the store fails. */
-export type Woken = 'whole' | 'unknown' | 'unavailable';
+/** `unknown`: the archive does not have the value. `unavailable`: the store fails. `stranded`: the option is gone. */
+export type Woken = 'whole' | 'unknown' | 'unavailable' | 'stranded';
 
 export interface ColdParts {
   readonly archive: ValueArchive;

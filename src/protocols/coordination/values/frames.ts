@@ -9,7 +9,7 @@ export const valueFrameBytes = 38;
 const types = ['keep', 'whole', 'unknown', 'incomplete', 'malformed'] as const;
 
 /** A reader sends `wake`, and again until the answer is not `waking`. */
-const wakeTypes = ['wake', 'whole', 'unknown', 'unavailable', 'waking'] as const;
+const wakeTypes = ['wake', 'whole', 'unknown', 'unavailable', 'waking', 'stranded'] as const;
 
 interface Frame<Type> {
   readonly type: Type;

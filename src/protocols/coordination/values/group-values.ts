@@ -25,10 +25,11 @@ import {
   valuesProtocol,
   wakesProtocol,
 } from './frames.ts';
+import { Pushes } from './pushes.ts';
 import { reading } from './reading.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
 import { Upload } from './upload.ts';
-import { type Supply, ValueReplicator, type ValueReplicatorParts } from './value-replicator.ts';
+import { type Kept, type Supply, ValueReplicator, type ValueReplicatorParts } from './value-replicator.ts';
 import { Wakes } from './wakes.ts';
 
 /** A validator that has not confirmed is asked again this often, in milliseconds. */
@@ -61,6 +62,7 @@ export class GroupValues implements ValueCarrier {
   readonly #chunks: ChunkExchange;
   readonly #frames: PeerChannels;
   readonly #wakes: Wakes;
+  readonly #pushes: Pushes;
   readonly #uploads = new Set<Upload>();
   /** The values that are being fetched from each uploader. */
   readonly #keeping = new Map<NodeId, Set<string>>();
@@ -91,9 +93,10 @@ export class GroupValues implements ValueCarrier {
     } as const;
     this.#wakes = new Wakes(
       { ...framing, protocol: wakesProtocol + protocolSuffix },
-      () => parts.replicator()?.cold,
+      parts.replicator,
       parts.onMalformed,
     );
+    this.#pushes = new Pushes(parts, (...asked) => this.#keep(...asked));
     this.#frames = new PeerChannels({
       ...framing,
       protocol: valuesProtocol + protocolSuffix,
@@ -107,26 +110,35 @@ export class GroupValues implements ValueCarrier {
 
   async upload(value: CutValue, options: UploadOptions): Promise<void> {
     const upload = new Upload(value, options, () => this.#parts.group());
-    const ask = (): void => {
-      upload.check();
-      for (const validator of upload.pending) this.#send(validator, { type: 'keep', value: value.reference });
-    };
+    const ask = (validator: NodeId): void => this.#send(validator, { type: 'keep', value: value.reference });
     this.#uploads.add(upload);
-    const stopAsking = every(this.#parts.clock, askAgainMs, ask);
     try {
-      ask();
-      await untilAborted(upload.done, options.signal);
+      const pushed = this.#pushes.push(value, upload.pending);
+      if (!(await untilAborted(options.reserved, options.signal))) return;
+      upload.isReserved = true;
+      for (const validator of upload.pending) {
+        const onAnswer = (isWhole: boolean): void => {
+          if (!this.#uploads.has(upload)) return;
+          if (isWhole) upload.onAnswer(validator, 'whole');
+          else ask(validator);
+        };
+        if (pushed(validator)?.then(onAnswer) === undefined) ask(validator);
+      }
+      const stopAsking = every(this.#parts.clock, askAgainMs, () => {
+        upload.check();
+        upload.pending.forEach(ask);
+      });
+      await untilAborted(upload.done, options.signal).finally(stopAsking);
     } finally {
-      stopAsking();
       this.#uploads.delete(upload);
     }
   }
 
   fetcher(signal: AbortSignal, loading: Loading): FetchChunks {
     const { clock, network, replicator } = this.#parts;
-    return reading({
+    const read = reading({
       clock,
-      own: replicator()?.cold === undefined ? [] : [network.self],
+      own: replicator() === undefined ? [] : [network.self],
       sources: () => this.#sources(),
       from: (peers, onLacking) => {
         const remote: FetchChunks = (hashes, onChunk) =>
@@ -135,6 +147,10 @@ export class GroupValues implements ValueCarrier {
       },
       wake: (peer) => this.#wakes.ask(peer, loading, signal),
     });
+    return (hashes, onChunk) => {
+      this.#pushes.onLoading(hashes);
+      return read(hashes, onChunk);
+    };
   }
 
   /** Returns the replicator for a validator of this node. */
@@ -157,6 +173,7 @@ export class GroupValues implements ValueCarrier {
     this.#chunks.stop();
     this.#frames.stop();
     this.#wakes.stop();
+    this.#pushes.stop();
   }
 
   async #known(values: readonly ValueReference[], signal: AbortSignal): Promise<boolean[] | undefined> {
@@ -220,7 +237,8 @@ export class GroupValues implements ValueCarrier {
   #onFrame(from: NodeId, bytes: Uint8Array): void {
     const frame = decodeValueFrame(bytes);
     if (frame === undefined) this.#parts.onMalformed(from);
-    else if (frame.type === 'keep') void this.#keep(from, frame.value);
+    else if (frame.type === 'keep')
+      void this.#keep(from, frame.value).then((type) => type && this.#send(from, { ...frame, type }));
     else {
       const key = keyOf(frame.value);
       for (const upload of this.#uploads) if (keyOf(upload.value.reference) === key) upload.onAnswer(from, frame.type);
@@ -228,14 +246,14 @@ export class GroupValues implements ValueCarrier {
   }
 
   /** What is ignored here is asked again. */
-  async #keep(from: NodeId, value: ValueReference): Promise<void> {
+  async #keep(from: NodeId, value: ValueReference, staged?: ReadonlyMap<Hash, Uint8Array>): Promise<Kept | undefined> {
     const replicator = this.#parts.replicator();
     const keeping = this.#keeping.get(from) ?? new Set();
-    if (replicator === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return;
+    if (replicator === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return undefined;
     this.#keeping.set(from, keeping.add(keyOf(value)));
-    const type = await replicator.keep(value, from);
+    const type = await replicator.keep(value, from, staged);
     keeping.delete(keyOf(value));
     if (keeping.size === 0) this.#keeping.delete(from);
-    this.#send(from, { type, value });
+    return type;
   }
 }

@@ -49,6 +49,7 @@ export class LocalValues implements ValueCarrier {
 
   async upload(value: CutValue, options: UploadOptions): Promise<void> {
     const { self, clock } = this.#parts;
+    if (!(await options.reserved)) return;
     this.#uploads.set(options, value);
     try {
       while ((await this.#replicator.keep(value.reference, self)) !== 'whole') {

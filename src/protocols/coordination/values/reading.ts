@@ -13,7 +13,7 @@ const beforeErrorMs = 1_000;
 
 export interface ReadingParts {
   readonly clock: Clock;
-  /** This node, if it runs a validator with an archive. */
+  /** This node, if it runs a validator. */
   readonly own: readonly NodeId[];
   readonly sources: () => readonly NodeId[];
   /** Reads this node's disk, and then those of the peers. */
@@ -35,11 +35,11 @@ export function reading({ clock, own, sources, from, wake }: ReadingParts): Fetc
         if (await within(clock, ms, round)) return;
       }
     };
-    let isUnavailable = false;
+    const outcomes = new Set<Woken>();
     const wakeAt = async (peer: NodeId): Promise<void> => {
       if (left.size === 0) return;
       const outcome = await wake(peer);
-      isUnavailable ||= outcome === 'unavailable';
+      outcomes.add(outcome);
       if (outcome !== 'whole') return;
       woken = [peer];
       await from(woken)([...left], take);
@@ -48,11 +48,12 @@ export function reading({ clock, own, sources, from, wake }: ReadingParts): Fetc
     // One fetch from the store is enough. But another validator may reach it when the first does not.
     await Promise.all([...lacking].slice(0, 1).map(wakeAt));
     await Promise.all([...lacking].slice(1).map(wakeAt));
+    const isUnavailable = outcomes.has('unavailable') || outcomes.has('stranded');
     if (left.size > 0) await (isUnavailable ? untilSilent(beforeErrorMs) : round);
     if (left.size === 0 || !isUnavailable) return;
     throw new QuorateError(
       'ARCHIVE_UNAVAILABLE',
-      "This value is only in the archive, which the validators cannot read now. Try again; 'quorate doctor' says why.",
+      `This value is only in the archive, which the validators ${outcomes.has('unavailable') ? "cannot read now. Try again; 'quorate doctor' says why" : 'were started without. Set archive (--archive) again'}.`,
     );
   };
 }

@@ -16,6 +16,8 @@ const maxRecent = 256;
 
 export class Upload {
   readonly value: CutValue;
+  /** Answers from before the reservation are for another upload, and promise nothing. */
+  isReserved = false;
   readonly #options: UploadOptions;
   readonly #group: () => Group | undefined;
   readonly #done = Promise.withResolvers<void>();
@@ -53,7 +55,7 @@ export class Upload {
   }
 
   onAnswer(from: NodeId, type: ValueFrame['type']): void {
-    if (!this.pending.includes(from)) return;
+    if (!this.isReserved || !this.pending.includes(from)) return;
     if (type === 'unknown') this.#options.onUnknown();
     if (type !== 'whole') return;
     this.#whole.add(from);

@@ -126,6 +126,19 @@ export class ValueReplicator {
     return (this.cold && this.#read(() => this.#marks.totals.bytes)) ?? 0;
   }
 
+  /** The number of values that went cold, if this validator now has no archive. */
+  get stranded(): number {
+    return (!this.cold && this.#read(() => this.#marks.totals.count)) || 0;
+  }
+
+  isCold(value: ValueReference): boolean {
+    return this.#read(() => this.#marks.has(value)) === true;
+  }
+
+  get isOutrun(): boolean {
+    return this.#parts.archive?.isOutrun === true;
+  }
+
   /** Reads from this disk, and then from the other validators. It counts as no use, and wakes nothing cold. */
   source(signal: AbortSignal): Supply {
     const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
@@ -177,13 +190,14 @@ export class ValueReplicator {
     }
   }
 
-  /** Fetches a reserved or used value from its uploader. `whole` means that it is on disk. Never rejects. */
-  async keep(value: ValueReference, from: NodeId): Promise<Kept> {
+  /** Stores a reserved or used value, from `staged` and its uploader. `whole` means that it is on disk. Never rejects. */
+  async keep(value: ValueReference, from: NodeId, staged?: ReadonlyMap<Hash, Uint8Array>): Promise<Kept> {
     const key = keyOf(value);
     const { signal } = this.#stopping;
-    const { archive, values, supply, clock } = this.#parts;
-    const isOutrun = (): boolean => archive?.isOutrun === true && values.stateOf(value) === 'reserved';
-    const fetch = slowedWhile(isOutrun, supply(from, signal).fetch, clock, signal);
+    const { values, supply, clock } = this.#parts;
+    const isOutrun = (): boolean => this.isOutrun && values.stateOf(value) === 'reserved';
+    const rest = slowedWhile(isOutrun, supply(from, signal).fetch, clock, signal);
+    const fetch = localFirst(this.#pacer, (hash) => staged?.get(hash), rest, signal, listEntries.most);
     const upload = this.#whenKnown(value)
       .then((isKnown) => (isKnown ? this.#fill(value, { fetch }) : ('unknown' as const)))
       .catch((error: unknown): Kept => {
@@ -364,7 +378,8 @@ export class ValueReplicator {
       // A backup tells by the holds which values it lacks.
       for (const value of page) {
         this.#store.hold(value, holderOf(value));
-        this.#marks.set(value, false);
+        // Only an archive can contradict a mark.
+        if (this.cold) this.#marks.set(value, false);
       }
       yield;
     }

@@ -5,8 +5,8 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { keyOf } from './carrier.ts';
-import type { ColdValues } from './cold-values.ts';
 import { encodeWakeFrame, type WakeFrame } from './frames.ts';
+import type { ValueReplicator } from './value-replicator.ts';
 
 /** More than a client loads at once. */
 const maxPerPeer = 128;
@@ -14,20 +14,20 @@ const maxPeers = 1_024;
 
 export class WakeServer {
   readonly #channels: PeerChannels;
-  readonly #cold: () => ColdValues | undefined;
+  readonly #replicator: () => ValueReplicator | undefined;
   readonly #waking = new Map<NodeId, Set<string>>();
   /** The latest cold values whose top list each peer has asked for in vain. */
   readonly #missed = new Map<NodeId, Map<Hash, ValueReference>>();
 
-  constructor(channels: PeerChannels, cold: () => ColdValues | undefined) {
+  constructor(channels: PeerChannels, replicator: () => ValueReplicator | undefined) {
     this.#channels = channels;
-    this.#cold = cold;
+    this.#replicator = replicator;
   }
 
   async onWake(peer: NodeId, value: ValueReference): Promise<void> {
     const answer = (type: WakeFrame['type']): void => void this.#channels.send(peer, encodeWakeFrame({ type, value }));
-    const [cold, key] = [this.#cold(), keyOf(value)];
-    if (cold === undefined) return answer('unknown');
+    const [cold, key] = [this.#replicator()?.cold, keyOf(value)];
+    if (cold === undefined) return answer(this.#replicator()?.isCold(value) ? 'stranded' : 'unknown');
     const waking = this.#waking.get(peer) ?? new Set();
     if (waking.has(key) || waking.size >= maxPerPeer) return answer(cold.progressOf(value) ?? 'unavailable');
     this.#waking.set(peer, waking.add(key));
@@ -38,7 +38,7 @@ export class WakeServer {
 
   /** A peer without this protocol only keeps asking for the top list. Opening a channel shows whether this is one. */
   onMiss(peer: NodeId, hash: Hash): void {
-    const value = this.#cold()?.withTop(hash);
+    const value = this.#replicator()?.cold?.withTop(hash);
     if (value === undefined) return;
     const missed = this.#missed.get(peer) ?? new Map();
     keepNewest(missed, hash, value, maxPerPeer);

@@ -5,8 +5,9 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { keyOf, type Loading } from './carrier.ts';
-import type { ColdValues, Woken } from './cold-values.ts';
+import type { Woken } from './cold-values.ts';
 import { decodeWakeFrame, encodeWakeFrame, type WakeFrame } from './frames.ts';
+import type { ValueReplicator } from './value-replicator.ts';
 import { WakeServer } from './wake-server.ts';
 
 const askAgainMs = 500;
@@ -24,7 +25,7 @@ export class Wakes {
 
   constructor(
     options: Omit<PeerChannelsOptions, 'onFrame'>,
-    cold: () => ColdValues | undefined,
+    replicator: () => ValueReplicator | undefined,
     onMalformed: (peer: NodeId) => void,
   ) {
     this.#clock = options.clock;
@@ -42,7 +43,7 @@ export class Wakes {
         for (const listener of this.#listeners) listener(peer, 'unknown');
       },
     });
-    this.server = new WakeServer(this.#channels, cold);
+    this.server = new WakeServer(this.#channels, replicator);
   }
 
   async ask(peer: NodeId, { value, onProgress }: Loading, signal: AbortSignal): Promise<Woken> {

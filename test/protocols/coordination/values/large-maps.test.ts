@@ -18,12 +18,12 @@ function alone(quotaBytes = 1 << 30) {
   const ordering = new LocalOrdering({ identity, machine, clock, onListenerError: rethrow });
   const tools = toolsOver(ordering, identity, clock);
   const { values } = ordering;
-  /** From now on, each upload waits until the test lets it go. */
+  /** From now on, each reserved upload waits until the test lets it go. */
   const holdUploads = () => {
     const held: { readonly options: UploadOptions; go(): void }[] = [];
     const upload = values.upload.bind(values);
     vi.spyOn(values, 'upload').mockImplementation(async (value, options) => {
-      await new Promise<void>((go) => held.push({ options, go }));
+      if (await options.reserved) await new Promise<void>((go) => held.push({ options, go }));
       return upload(value, options);
     });
     return held;
@@ -58,13 +58,13 @@ test('the space of a value returns when no entry has it any more, and also if it
 });
 
 test('the quota refuses a value before it is uploaded', async () => {
-  const { map, holdUploads } = alone(1 << 20);
+  const { map, values, holdUploads } = alone(1 << 20);
   const held = holdUploads();
   await expect(map.set('k', noise(2 << 20))).rejects.toMatchObject({
     code: 'LIMIT_EXCEEDED',
     data: { what: 'storage' },
   });
-  expect(held).toEqual([]);
+  expect([held, values.store.bytes]).toEqual([[], 0]);
 });
 
 test('an upload holds up later writes of its key, and no others', async () => {
