@@ -33,8 +33,8 @@ function medianOf(system: SystemName, figure: keyof Figures): number | null {
   return quantile(samples.get(system)?.flatMap((figures) => figures[figure] ?? []) ?? [], 0.5);
 }
 
-function ratioTo(peer: SystemName, figure: keyof Figures): number | null {
-  const [ours, theirs] = [medianOf('quorate', figure), medianOf(peer, figure)];
+function ratioTo(peer: SystemName, figure: keyof Figures, own = figure): number | null {
+  const [ours, theirs] = [medianOf('quorate', own), medianOf(peer, figure)];
   return ours === null || theirs === null ? null : ours / theirs;
 }
 
@@ -48,6 +48,8 @@ report(
     tasks64ToBullmq: ratioTo('bullmq', 'tasksPerSec64'),
     tasks1ToBullmq: ratioTo('bullmq', 'tasksPerSec1'),
     stepToRestate: ratioTo('restate', 'stepMs'),
+    optimisticStepMs: medianOf('quorate', 'optimisticStepMs'),
+    optimisticStepToRestate: ratioTo('restate', 'stepMs', 'optimisticStepMs'),
     workflowsToRestate: ratioTo('restate', 'workflowsPerSec'),
   },
   json,

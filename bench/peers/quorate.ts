@@ -1,4 +1,5 @@
 /** Validators with disks, each a process. The client is an ordinary member. */
+import type { Flow } from '../../src/index.ts';
 import { ReplicaGroup } from '../pbft/group.ts';
 import type { Client, Input, System } from './system.ts';
 
@@ -17,11 +18,13 @@ export function quorateWith(validators: number): System {
 async function connect(address: string): Promise<Client> {
   const { createMesh, durable } = await import('../../src/index.ts');
   const mesh = await createMesh({ mode: 'cluster', ...JSON.parse(address) });
-  const workflow = mesh.workflows.define('steps', async (flow, steps: number) => {
+  const code = async (flow: Flow, steps: number) => {
     let sum = 0;
     for (let n = 0; n < steps; n++) sum += await flow.step(`step ${n}`, () => 1);
     return sum;
-  });
+  };
+  const workflow = mesh.workflows.define('steps', code);
+  const optimistic = mesh.workflows.define('optimistic', code, { optimistic: true });
   return {
     async queue(name, concurrency) {
       const tasks = mesh.coordination.tasks<Input, void>(name);
@@ -44,6 +47,7 @@ async function connect(address: string): Promise<Client> {
       );
       return (key) => counters.get(key).add();
     },
+    runOptimistic: async (steps) => (await optimistic.start(steps)).result(),
     run: async (steps) => (await workflow.start(steps)).result(),
   };
 }

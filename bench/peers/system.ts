@@ -13,6 +13,8 @@ export interface Client {
   queue(name: string, concurrency: number): Promise<Queue>;
   /** Runs a workflow whose steps each return 1. Resolves with their sum once the end of the run is stored. */
   run(steps: number): Promise<number>;
+  /** The same, but a step goes on before its result is stored. */
+  readonly runOptimistic?: Client['run'];
   /** Returns a durable call that runs one step, adds 1 to the state of a key, and resolves with the stored sum. */
   counters?(): (key: string) => Promise<number>;
 }

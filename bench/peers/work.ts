@@ -17,6 +17,7 @@ export interface Figures {
   readonly tasksPerSec1?: number;
   readonly addPerSec?: number;
   readonly stepMs?: number;
+  readonly optimisticStepMs?: number;
   readonly workflowsPerSec?: number;
   readonly callsPerSec?: number;
   readonly callMs?: number;
@@ -33,15 +34,17 @@ export const parts = {
     return { tasksPerSec1: (await drain(client, 'work', 1, tasks, seconds)).perSec };
   },
   async workflows(client: Client, { runs }: Sizes): Promise<Figures> {
-    const run = async (steps: number): Promise<void> => {
-      const sum = await client.run(steps);
+    const run = async (steps: number, start = client.run): Promise<void> => {
+      const sum = await start.call(client, steps);
       if (sum !== steps) throw new Error(`A run of ${steps} steps returned ${sum}.`);
     };
     await inParallel(96, 32, () => run(3));
     await run(90);
     const longMs = await medianMs(() => run(200));
     const manyMs = await medianMs(() => inParallel(runs, 64, () => run(3)));
-    return { stepMs: longMs / 200, workflowsPerSec: (runs * 1_000) / manyMs };
+    const { runOptimistic } = client;
+    const more = runOptimistic && { optimisticStepMs: (await medianMs(() => run(200, runOptimistic))) / 200 };
+    return { stepMs: longMs / 200, workflowsPerSec: (runs * 1_000) / manyMs, ...more };
   },
   async objects(client: Client, { seconds }: Sizes): Promise<Figures> {
     const add = client.counters?.();

@@ -19,6 +19,7 @@ import { accepted } from '../workflows/journal/refusals.ts';
 import type { Assignment, OwnedRuns } from '../workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../workflows/workflow-worker.ts';
 import { withCheckedSteps } from './checked-steps.ts';
+import { isOptimistic } from './durable.ts';
 
 export interface RunnerParts {
   readonly worker: WorkflowWorker;
@@ -122,7 +123,8 @@ export class AgentRunner {
     if (this.#end !== undefined || assignment.agent?.[1] !== record.token || !record.isHeld) return undefined;
     const { clock } = worker.tools;
     const method = assignment.workflow.slice(config.name.length + 1);
-    const code = durableCodeOf(findMethod(handler, method));
+    const found = findMethod(handler, method);
+    const code = durableCodeOf(found);
     const draft: Draft = {
       memory,
       lists: new Map(),
@@ -133,6 +135,7 @@ export class AgentRunner {
     let commit: Commit | undefined;
     const execution: Execution = worker.executionOf(assignment, owned, {
       slots: this.#slots,
+      optimistic: isOptimistic(found),
       context: context.run(() => drafts.run(draft, () => new OwnContext()), undefined),
       agreedNow: () => clock.now() + this.#offsetMs,
       onEntry: ({ at }) => {

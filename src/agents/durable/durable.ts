@@ -1,11 +1,12 @@
 /** Durable methods: calls of an agent that survive its process. Each is a run, like that of a workflow. */
+import * as v from 'valibot';
 import type { Arrived } from '../../base/arrived.ts';
-import { invalid } from '../../base/checks/arguments.ts';
+import { checkCall, invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { durableCode } from '../../base/forwarding.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
 import type { Flow } from '../workflows/calls.ts';
-import type { WorkflowRun } from '../workflows/workflows.ts';
+import type { WorkflowOptions, WorkflowRun } from '../workflows/workflows.ts';
 
 export interface DurableMethod<Input, Result> {
   (message: Input): Promise<Result>;
@@ -35,6 +36,10 @@ export type DurableRef<Api> = {
     : never]: Api[Name] extends DurableMethod<infer Input, infer Result> ? DurableCalls<Input, Result> : never;
 };
 
+const durableArguments = v.object({ optimistic: v.optional(v.boolean('must be true or false')) });
+
+export const isOptimistic = (method: unknown): boolean => Object(method).optimistic === true;
+
 /**
  * Makes a method of an agent durable. Its kind needs `idleMs` and `initialState`. The calls of one agent run one at a
  * time, in order, and go on elsewhere after a crash. What a call changes in `state` and `lists` is stored with its end,
@@ -49,12 +54,14 @@ export type DurableRef<Api> = {
  */
 export function durable<Input, Result>(
   code: (flow: Flow, message: Input) => Result | Promise<Result>,
+  options?: Pick<WorkflowOptions, 'optimistic'>,
 ): NoInfer<DurableMethod<Input, Result>> {
   if (typeof code !== 'function') throw invalid('Invalid arguments', { code: 'must be a function' });
+  const { optimistic } = checkCall('durable', durableArguments, options);
   const direct = async (): Promise<never> => {
     const text =
       'A durable method runs only as a method of a kind, called through agents.get(kind, key). To share its code, move that into a function which takes the flow.';
     throw new QuorateError('NOT_PERMITTED', text);
   };
-  return Object.assign(direct, { isDurable: true as const, [durableCode]: code });
+  return Object.assign(direct, { isDurable: true as const, optimistic, [durableCode]: code });
 }

@@ -1,11 +1,8 @@
 /**
  * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
  * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
- * to the journal before the code receives it.
- *
- * The code receives outcomes one at a time, in journal order. Each replay therefore makes the same calls under the same
- * numbers, even with concurrent calls. If the name of a call differs from the journal's entry for that number, the code
- * has changed. Nothing here keeps a result once the code has received it.
+ * to the journal before the code receives it (`delivery.ts`), unless the run is optimistic (`optimism.ts`). If the name of
+ * a call differs from the journal's entry for that number, the code has changed.
  */
 
 import { whenSettled } from '../../base/catching.ts';
@@ -13,7 +10,6 @@ import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { Alarm } from '../../base/runtime/alarm.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
 import type { Value } from '../../base/value.ts';
@@ -22,6 +18,7 @@ import { type AttemptParts, Attempts } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
 import { lossNote } from './crash-count.ts';
 import { CrashIsolation } from './crash-isolation.ts';
+import { Delivery } from './delivery.ts';
 import {
   calledInStep,
   causeIn,
@@ -34,7 +31,8 @@ import {
 } from './failures.ts';
 import { Jobs, type RunParts, type Step } from './jobs.ts';
 import { type Entry, maxCalls, type Written } from './journal/commands.ts';
-import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
+import { type Call, OpenCalls } from './open-calls.ts';
+import { Optimism } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
 import { canPark, type ParkingParts, park } from './parking.ts';
 import { Progress } from './progress.ts';
@@ -48,6 +46,7 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, P
     'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError' | 'onThrown'
   >;
   readonly code: (execution: Execution, input: Value) => unknown;
+  readonly optimistic: boolean;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
   /** Called when the journal has ended, or continues as new. */
@@ -56,12 +55,6 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, P
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
   readonly beforeEnd?: (() => void) | undefined;
 }
-
-/**
- * Time allowed for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take
- * time.
- */
-const stallMs = 30_000;
 
 export class Execution implements RunControl {
   readonly id: string;
@@ -76,38 +69,37 @@ export class Execution implements RunControl {
   readonly #attempts: Attempts;
   readonly #isolation: CrashIsolation;
   readonly #jobs: Jobs;
-  /** The number of journal entries delivered to the code. */
-  delivered = 0;
-  #isDelivering = false;
-  #reaction: Promise<void> | undefined;
+  readonly #delivery: Delivery;
   #leaving: Promise<void> | undefined;
-  /** When set, the code receives no more outcomes. */
-  #isFrozen = false;
   /** When set, the code can make no more calls, and its result does not count. */
   #isClosed = false;
   /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
-  readonly #stall: Alarm;
   readonly #beganAt: number;
-  /** The time at which the latest call ended; 0 before the code runs. */
-  now = 0;
-  /** The same, or the later time at which the run got an owner after that. */
-  #resumedAt = 0;
 
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
-    this.tenure = new Tenure(parts, parts.sendEnd !== undefined);
+    const { tools, turns } = parts;
+    const calls = this.#calls;
+    const optimism = parts.optimistic
+      ? new Optimism({
+          tools,
+          calls,
+          now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
+          deliver: (outcome) => this.#delivery.anticipate(outcome),
+        })
+      : undefined;
+    this.tenure = new Tenure(parts, parts.sendEnd !== undefined, optimism);
     this.#beganAt = parts.tools.clock.now();
     const { over } = this.tenure;
-    this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
     const journal = new OwnJournal({
       tools: parts.tools,
       id: parts.id,
       token: parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
-      onNews: () => void this.#deliver(),
+      onNews: () => void this.#delivery.proceed(),
       sendEnd: parts.sendEnd,
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
@@ -118,9 +110,31 @@ export class Execution implements RunControl {
     });
     const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.tools, journal)];
     const { progress } = this;
-    this.#jobs = new Jobs(parts, { journal, attempts, isolation, progress, over, refuse: (why) => this.#refuse(why) });
+    const refuse = (why: StuckReason): void => this.#refuse(why);
+    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, progress, over, refuse });
+    this.#delivery = new Delivery({
+      clock: tools.clock,
+      turns,
+      journal,
+      calls,
+      progress,
+      crashes: isolation.crashes,
+      over,
+      ending: this.#ending,
+      refuse,
+      undo: (entry, value) => void parts.context.run(undo, undefined, this.#inner, entry, value),
+      onRest: (isAtEnd) => this.#onRest(isAtEnd),
+    });
     this.children = new Children(parts, () => over.share());
     [this.#journal, this.#attempts, this.#isolation] = [journal, attempts, isolation];
+  }
+
+  get now(): number {
+    return this.#delivery.now;
+  }
+
+  get delivered(): number {
+    return this.#delivery.count;
   }
 
   get token(): number {
@@ -146,7 +160,7 @@ export class Execution implements RunControl {
 
   /** False if it is over, or can be parked. */
   get isWorking(): boolean {
-    return !this.isOver && (this.#isDelivering || this.#isClosed || this.#ending.aborted || !canPark(this.#inner));
+    return !this.isOver && (this.#delivery.isBusy || this.#isClosed || this.#ending.aborted || !canPark(this.#inner));
   }
 
   park(): Promise<void> {
@@ -175,13 +189,13 @@ export class Execution implements RunControl {
     await journal.written();
     if (await failIfPoison(this.#inner, isolation, this.#ending.aborted)) return;
     await isolation.begin(over);
+    if (this.tenure.optimism !== undefined) await this.tenure.optimism.begin(isolation.crashes.losses > 0);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
     if (first === undefined || over.aborted) return;
-    this.now = first.at;
-    this.#resumedAt = this.progress.heardAt(0, first);
+    this.#delivery.begin(first);
     void this.#parts.context.run(this.#run, this, input);
-    void this.#deliver();
+    void this.#delivery.proceed();
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -215,16 +229,7 @@ export class Execution implements RunControl {
   }
 
   waitFor(reaction: Promise<void>): void {
-    this.#reaction = reaction;
-    this.#stall.cancel();
-    void this.#deliver();
-  }
-
-  async #react(): Promise<void> {
-    const reaction = this.#reaction;
-    this.#reaction = undefined;
-    await reaction;
-    await settled();
+    this.#delivery.waitFor(reaction);
   }
 
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
@@ -234,13 +239,14 @@ export class Execution implements RunControl {
     this.#attempts.stop(reason);
     this.#endSteps(reason);
     this.#isolation.end();
-    this.#stall.cancel();
+    this.#delivery.stop();
   }
 
   #endSteps(reason: unknown): void {
     this.#ending.abort(reason);
     this.#attempts.halt(reason);
     this.#calls.cancelTimers();
+    this.tenure.optimism?.end();
   }
 
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
@@ -248,7 +254,7 @@ export class Execution implements RunControl {
     this.assertOutsideOfSteps(name);
     const number = this.#calls.made;
     const written = this.#calls.ahead.get(number);
-    if (this.#isFrozen || this.#isClosed || this.isOver) return;
+    if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
@@ -256,7 +262,7 @@ export class Execution implements RunControl {
     }
     this.#calls.add(call);
     if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
-    if (written?.isSettled) void this.#deliver();
+    if (written?.isSettled) void this.#delivery.proceed();
     else if (!this.#ending.aborted || call.isChild) call.begin(number);
   }
 
@@ -276,7 +282,7 @@ export class Execution implements RunControl {
 
   sleep(number: number, ms: number): void {
     this.#jobs.noteSleep(number, ms);
-    this.at(number, this.#resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+    this.at(number, this.#delivery.resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
   }
 
   /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
@@ -312,7 +318,7 @@ export class Execution implements RunControl {
       if (!this.isOver) this.#parts.tools.onThrown?.(error, `Run '${this.id}'`);
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
-    void this.#deliver();
+    void this.#delivery.proceed();
   }
 
   async #run(input: Uint8Array | undefined): Promise<void> {
@@ -325,35 +331,10 @@ export class Execution implements RunControl {
     });
   }
 
-  /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
-  async #deliver(): Promise<void> {
-    if (this.#isDelivering || this.now === 0 || this.isOver) return;
-    this.#isDelivering = true;
-    const { tools, turns } = this.#parts;
-    const { over } = this.tenure;
-    await settled();
-    while (this.#reaction !== undefined) await this.#react();
-    for (let next = this.#next(); next !== undefined && !over.aborted; next = this.#next()) {
-      // The last outcome may be what makes the code end its process, and undoing does not need it.
-      this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.#calls.ahead.size === 0;
-      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
-      const found = isNeeded ? this.#journal.valueAt(this.delivered) : undefined;
-      const value = found instanceof Promise ? await found : found;
-      for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
-      if (over.aborted) break;
-      this.#journal.release(this.delivered);
-      this.delivered += 1;
-      this.#deliverOne(next, value);
-      if (isOutcome(next) || isUndoing(next)) await settled();
-      while (this.#reaction !== undefined) await this.#react();
-    }
-    this.#isDelivering = false;
-    const isAtEnd = this.delivered === this.#journal.entries.length;
-    if (isAtEnd || over.aborted) this.#stall.cancel();
-    else this.#stall.setBy(tools.clock.now() + stallMs);
+  #onRest(isAtEnd: boolean): void {
     if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
-    if (this.#end === undefined || this.#isFrozen || over.aborted) return;
-    if (!isAtEnd) this.#refuseNext();
+    if (this.#end === undefined || this.#delivery.isFrozen || this.isOver) return;
+    if (!isAtEnd) this.#delivery.refuseNext();
     else if (!this.#ending.aborted) {
       void this.write(this.#end);
       this.#end = undefined;
@@ -364,9 +345,9 @@ export class Execution implements RunControl {
     // A rejection that nobody handles ends the process only after this tick.
     await pause(this.#parts.tools.clock, 0);
     const [attempts, isolation] = [this.#attempts, this.#isolation];
-    if (this.#isDelivering) return;
+    if (this.#delivery.isBusy) return;
     if (this.#ending.aborted) {
-      if (this.#isFrozen && attempts.isWithChildren) isolation.onChild();
+      if (this.#delivery.isFrozen && attempts.isWithChildren) isolation.onChild();
     } else if (this.#calls.size > 0) {
       // Without an open call, the code is still at work, even if it awaits something.
       if (attempts.isResting) isolation.onIdle();
@@ -374,36 +355,12 @@ export class Execution implements RunControl {
     }
   }
 
-  /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
-  #next(): Entry | undefined {
-    const entry = this.#journal.entries[this.delivered];
-    const isEarly = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.#calls.made;
-    return isEarly ? undefined : entry;
-  }
-
-  #deliverOne(entry: Entry, value: Uint8Array | undefined): void {
-    if (isUndoing(entry)) {
-      this.#isFrozen = true;
-      void this.#parts.context.run(undo, undefined, this.#inner, entry, value);
-    }
-    if (this.#isFrozen || !isOutcome(entry) || !this.#calls.has(entry.call ?? -1)) return;
-    this.now = entry.at;
-    this.#resumedAt = this.progress.heardAt(this.delivered - 1, entry);
-    this.#calls.settle(entry, value, this.delivered - 1);
-  }
-
-  #refuseNext(): void {
-    const next = this.#journal.entries[this.delivered];
-    if (next !== undefined && this.#next() === undefined)
-      this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '' });
-  }
-
   /** Marks the run as stuck until it is resumed. */
   #refuse(why: StuckReason): void {
-    if (this.#isFrozen) return;
-    this.#isFrozen = true;
+    if (this.#delivery.isFrozen) return;
+    this.#delivery.isFrozen = true;
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    if (this.#ending.aborted) void this.#deliver();
+    if (this.#ending.aborted) void this.#delivery.proceed();
     else {
       const holds = why.cause?.what === 'storage' && { holds: true as const };
       const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
@@ -419,6 +376,7 @@ export class Execution implements RunControl {
     this.#isolation.onEntry(entry);
     this.#jobs.onEntry(entry);
     this.#calls.onEntry(entry);
+    this.tenure.optimism?.onEntry(entry);
     if (kind === 'pause') this.#attempts.hold();
     else if (kind === 'resume') this.#attempts.resume();
     else if (isUndoing(entry)) {
@@ -434,6 +392,3 @@ export class Execution implements RunControl {
 
 /** One error for all runs, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
-
-/** Resolves when the microtask queue has drained. Must be called from a microtask. */
-const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));

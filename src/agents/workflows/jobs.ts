@@ -1,8 +1,9 @@
 /** Performs the steps, child runs and undos of one run, and writes what comes of them. */
+
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import type { Attempts, Job, Tried, Tries } from './attempts.ts';
+import { type Attempts, abandoned, type Job, type Tried, type Tries } from './attempts.ts';
 import type { StepContext } from './calls.ts';
 import type { CrashIsolation } from './crash-isolation.ts';
 import {
@@ -15,6 +16,7 @@ import {
   type StuckReason,
 } from './failures.ts';
 import type { Entry, Written } from './journal/commands.ts';
+import type { Optimism, Outcome } from './optimism.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Progress } from './progress.ts';
 import { noteAfterMs, type SlowSteps } from './slow-steps.ts';
@@ -52,6 +54,7 @@ interface JobsParts {
   readonly attempts: Attempts;
   readonly progress: Progress;
   readonly isolation: CrashIsolation;
+  readonly optimism: Optimism | undefined;
   readonly over: WideAbort;
   readonly refuse: (why: StuckReason) => void;
 }
@@ -94,14 +97,19 @@ export class Jobs {
 
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
   perform(call: number, step: Step, ending: WideAbort): void {
-    const { attempts, refuse } = this.#parts;
+    const { attempts, optimism, refuse } = this.#parts;
     const { name, isChild } = step;
     const key = step.options.key ?? this.keyOf(call, name);
-    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, tookMs, note }) => {
+    // Only the journal leads a later owner to a child or an undo.
+    const isFirm = isChild || this.undos.has(call);
+    const begin = () => this.#try(call, step, key, false, ending);
+    const storing = isFirm ? optimism?.stored : undefined;
+    const trying = storing?.then((isStored) => (isStored ? begin() : Promise.reject(abandoned))) ?? begin();
+    const performing = trying.then(({ kind, value, tries, error, tookMs, note }) => {
       note?.(); // In this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
-      else void this.#writeOutcome({ kind, value, tries, call, name, tookMs });
+      else this.#endStep({ kind, value, tries, call, name, tookMs }, isFirm);
     });
     // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
     void attempts.track(performing, isChild);
@@ -148,6 +156,13 @@ export class Jobs {
     const { journal, progress } = this.#parts;
     if (progress.isShown(call, name)) return;
     void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown) });
+  }
+
+  #endStep(outcome: Outcome, isFirm: boolean): void {
+    const { journal, optimism } = this.#parts;
+    // An outcome that builds on unstored results must not outlive them: another owner may store different ones.
+    if (optimism?.stored === undefined) this.#outcomes.set(outcomeKeyOf(outcome), outcome);
+    void journal.write(optimism === undefined || isFirm ? outcome : optimism.offer(outcome));
   }
 
   #writeOutcome(outcome: Written): Promise<void> {

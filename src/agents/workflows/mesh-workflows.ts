@@ -19,6 +19,7 @@ import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { type HandleParts, runHandle } from './run-handle.ts';
 import { RunReader } from './run-reader.ts';
+import { untilStored } from './tenure.ts';
 import { WorkflowWorker } from './workflow-worker.ts';
 import type {
   ListRunsOptions,
@@ -95,6 +96,8 @@ export class MeshWorkflows implements Workflows {
     const { id = this.#nextId(workflow), subject, ...waiting } = options;
     const isGenerated = options.id === undefined;
     const bytes = encodeInput('The input of a workflow', input);
+    const storing = untilStored();
+    if (storing !== undefined) await storing;
     await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false, subject }, waiting);
     return this.get<Result>(id);
   }

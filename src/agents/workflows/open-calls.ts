@@ -68,7 +68,11 @@ export class OpenCalls {
   }
 
   /** Gives an open call its outcome. `index` is that of the entry. */
-  settle({ kind, call: number = -1 }: Entry, value: Uint8Array | undefined, index: number): void {
+  settle(
+    { kind, call: number = -1 }: Pick<Entry, 'kind' | 'call'>,
+    value: Uint8Array | undefined,
+    index: number,
+  ): void {
     const call = this.#calls.get(number) as Call;
     this.#calls.delete(number);
     this.#timers.get(number)?.timer.cancel();

@@ -219,9 +219,10 @@ export class OwnJournal {
 
   /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
   #givesUp(error: QuorateError, refusals: number): boolean {
-    // The end of a durable call carries its agent's state.
+    // The end of a durable call carries its agent's state, and that of an optimistic run builds on the results before it.
+    const hasLoad = this.#parts.sendEnd !== undefined || this.#queue.some((entry) => 'at' in entry);
     const needsRoom = (entry: Written): boolean =>
-      !alwaysFits(entry) || !isSmall(entry) || (this.#parts.sendEnd !== undefined && endsWell(entry));
+      !alwaysFits(entry) || !isSmall(entry) || (hasLoad && endsWell(entry));
     const first = this.#queue.find(needsRoom);
     const rest = this.#queue.filter((entry) => !needsRoom(entry));
     const isEnding = rest.some((entry) => !isNote(entry)) || this.#parts.isUndoing();

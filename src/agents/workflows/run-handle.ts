@@ -29,6 +29,7 @@ import { answerQuestion } from './run-approval.ts';
 import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
 import { type EndOf, resultOf } from './run-result.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
+import { untilStored } from './tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 export interface HandleParts {
@@ -81,6 +82,8 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
     const payload = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
     // Signals keep their order, even if one must be uploaded first. A cancellation need not wait for that.
     const how = what === 'signal' ? { lane: runTopic(id) } : { need: 'open' as const };
+    const storing = untilStored();
+    if (storing !== undefined) await storing;
     accepted(await client.submit({ kind: 'journal.tell', id, what, ...payload }, { ...options, ...how }), messages);
   }
 

@@ -1,7 +1,10 @@
 /** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { notOwner } from './failures.ts';
 import { type Entry, type Head, isLargeValue } from './journal/commands.ts';
+import type { Optimism } from './optimism.ts';
 import type { RunEnd } from './run-result.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -13,6 +16,13 @@ export interface PlaceInRun {
 
 export const inRun = new AsyncLocalStorage<PlaceInRun>();
 
+/** Returns a promise if the calling code has seen results that are not stored yet. No other run may hear of those. */
+export function untilStored(): Promise<void> | undefined {
+  return inRun.getStore()?.tenure.optimism?.stored?.then((isStored) => {
+    if (!isStored) throw notOwner();
+  });
+}
+
 interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
   readonly tools: Pick<CoordinationTools, 'client'>;
   readonly token: number;
@@ -22,6 +32,7 @@ export class Tenure {
   readonly run: OwnedRun;
   /** Whether the run is a durable call. */
   readonly isOfAgent: boolean;
+  readonly optimism: Optimism | undefined;
   /** Aborts when this node stops executing the run. */
   readonly over = new WideAbort();
   /** The run's last entry is on its way to the validators. */
@@ -31,7 +42,8 @@ export class Tenure {
   /** Set if this node wrote the end. */
   #end: RunEnd | undefined;
 
-  constructor(run: OwnedRun, isOfAgent: boolean) {
+  constructor(run: OwnedRun, isOfAgent: boolean, optimism?: Optimism) {
+    this.optimism = optimism;
     this.run = run;
     this.isOfAgent = isOfAgent;
   }

@@ -32,7 +32,7 @@ export interface WorkerParts {
 }
 
 /** What differs between the runs of workflows and those of durable methods. */
-type Hosting = Pick<Definition, 'code' | 'slots'> &
+type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic'> &
   Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'beforeEnd' | 'sendEnd'>;
 
 /** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
@@ -202,6 +202,7 @@ export class WorkflowWorker {
     const execution = this.executionOf(assignment, this.#owned as OwnedRuns, {
       code: definition.code,
       slots: definition.slots,
+      optimistic: definition.optimistic,
       context: this.#context,
       agreedNow: () => this.#registration.agreedNow(),
     });
@@ -215,13 +216,14 @@ export class WorkflowWorker {
     hosting: Hosting,
   ): Execution {
     const { tools, startChild } = this.#parts;
-    const { code, slots, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
+    const { code, slots, optimistic, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
     const execution: Execution = new Execution({
       tools,
       id,
       workflow,
       token,
       slots,
+      optimistic,
       leaseMs,
       context,
       mark,

@@ -74,6 +74,11 @@ export interface WorkflowOptions {
    */
   readonly keepMs?: number;
   /**
+   * Lets the code go on before the result of a step is stored. After a crash, up to 32 steps that it had gone past run
+   * again, and may have other results. Waits, children, steps with `undo` and the end stay safe. Default `false`.
+   */
+  readonly optimistic?: boolean;
+  /**
    * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
    * and their runs then go on with the new code, or on another node. Default `false`.
    */

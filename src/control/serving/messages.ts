@@ -51,6 +51,7 @@ export const offerSchema = v.variant('type', [
     since: number,
     concurrency: number,
     keepMs: number,
+    optimistic: v.exactOptional(v.boolean()),
   }),
   v.strictObject({ type: v.literal('queue'), name, concurrency: number }),
 ]);

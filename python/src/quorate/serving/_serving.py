@@ -103,6 +103,7 @@ class Serving:
         since: int | None = None,
         concurrency: int | None = None,
         keep: Duration | None = None,
+        optimistic: bool = False,
     ) -> Callable[[Coroutines], Coroutines]:
         """Define a workflow: an `async def` that takes a `Flow`, and then its input.
 
@@ -111,12 +112,14 @@ class Serving:
             since: The oldest version whose runs this code can continue.
             concurrency: How many of its steps run at once through one node. Default 100.
             keep: How long a run is kept after its end. Default: a week.
+            optimistic: Go on before a step's result is stored. A crash may then repeat up to 32 more steps.
         """
         _check_name(name)
 
         def define(code: Coroutines) -> Coroutines:
             require_async(code)
             options = given(version=version, since=since or version, concurrency=concurrency, keepMs=milliseconds(keep))
+            options |= given(optimistic=optimistic or None)
             self._define(Definition({"type": "workflow", "name": name, **options}, {"": Signature(code, 1)}))
             return code
 

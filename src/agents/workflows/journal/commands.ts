@@ -43,6 +43,8 @@ const written = v.variant('kind', [
     value,
     tries: v.optional(whole(1)),
     tookMs,
+    /** The time of the entry, if the code has received the outcome already. */
+    at: v.optional(whole(1, 2 ** 48)),
   }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
   /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
@@ -263,8 +265,8 @@ export interface Entry {
 export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined; readonly timeoutMs?: number | undefined };
 
 /** Returns the entry that an owner's write becomes. Naming the fields is much faster than spreading them. */
-export function entryOf(written: Written, at: number, node: string): WholeEntry {
-  const { kind, name, call, value, tries, tookMs, timeoutMs } = written as Omit<WholeEntry, 'at' | 'node'>;
+export function entryOf(written: Written, time: number, node: string): WholeEntry {
+  const { kind, at = time, name, call, value, tries, tookMs, timeoutMs } = written as Omit<WholeEntry, 'node'>;
   return { kind, at, node, name, call, value, tries, tookMs, timeoutMs };
 }
 

@@ -203,6 +203,8 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.time, node));
+  // An owner's own time must not keep others from moving a silent run.
+  if ('at' in entry) run.lastAt = change.time;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);

@@ -7,6 +7,7 @@
  */
 
 export const newestFormat = 7;
+export const optimisticFormat = 7;
 export const sessionsFormat = 7;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
@@ -88,7 +89,7 @@ export function isKnownIn(format: number, request: Request): boolean {
       'agent' in request ||
       'subject' in request ||
       'commits' in request ||
-      entries?.some((entry) => 'parks' in entry)
+      entries?.some((entry) => 'parks' in entry || 'at' in entry)
     );
   if (kind.startsWith('states.'))
     return !(kind === 'states.lists' || kind === 'states.items' || 'lists' in request || 'ends' in request);

@@ -1,0 +1,78 @@
+/**
+ * Decides which results the code of an `optimistic` run receives before the journal has them.
+ *
+ * Invariant: the journal is a prefix of what the code has seen. Entries are appended in order, and a result is early only
+ * if no other call is open, so no outcome can get before it. Its entry brings its own time, so `flow.now` replays too.
+ */
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { optimisticFormat } from '../../protocols/coordination/machine/formats.ts';
+import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
+import type { Entry, Written } from './journal/commands.ts';
+import { isOutcome, type OpenCalls } from './open-calls.ts';
+
+/** The most results that the code has received, and that a crash can lose. */
+export const maxUnstored = 32;
+
+export type Outcome = Extract<Written, { kind: 'done' | 'failed' }>;
+export type EarlyOutcome = Outcome & { readonly at: number };
+
+interface OptimismParts {
+  readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
+  readonly calls: OpenCalls;
+  /** Returns the agreed time at which a step ends now. */
+  readonly now: () => number;
+  readonly deliver: (outcome: EarlyOutcome) => void;
+}
+
+export class Optimism {
+  readonly #parts: OptimismParts;
+  readonly #unstored = new Set<number>();
+  /** How many more steps wait for the journal in any case. */
+  #cautious = Number.POSITIVE_INFINITY;
+  #stored: PromiseWithResolvers<boolean> | undefined;
+
+  constructor(parts: OptimismParts) {
+    this.#parts = parts;
+  }
+
+  /** After a loss, it is cautious as far as the last owner can have got. One of those steps may have ended the process. */
+  async begin(wasLost: boolean): Promise<void> {
+    const { client, onError } = this.#parts.tools;
+    try {
+      if (await client.hasFormat(optimisticFormat)) this.#cautious = wasLost ? maxUnstored + 1 : 0;
+    } catch (error) {
+      if (!isExpected(error)) onError(error, 'beginning an optimistic run');
+    }
+  }
+
+  /** Undefined unless the code is ahead. Resolves with true when the journal has caught up, or false if it never will. */
+  get stored(): Promise<boolean> | undefined {
+    return this.#stored?.promise;
+  }
+
+  /** Delivers the outcome of a step, if that is safe. Returns the entry to write. */
+  offer(outcome: Outcome): Outcome {
+    const { calls, now, deliver } = this.#parts;
+    const isNext = calls.size === 1 && calls.has(outcome.call) && calls.ahead.size === 0;
+    const fits = this.#unstored.size < maxUnstored && (outcome.value?.length ?? 0) <= maxValueBytes;
+    if (this.#cautious-- > 0 || outcome.kind !== 'done' || !isNext || !fits) return outcome;
+    const early = { ...outcome, at: now() };
+    this.#unstored.add(outcome.call);
+    this.#stored ??= Promise.withResolvers();
+    deliver(early);
+    return early;
+  }
+
+  onEntry(entry: Entry): void {
+    if (!isOutcome(entry) || !this.#unstored.delete(entry.call ?? -1) || this.#unstored.size > 0) return;
+    this.#stored?.resolve(true);
+    this.#stored = undefined;
+  }
+
+  /** Call it when no more steps start. */
+  end(): void {
+    this.#cautious = Number.POSITIVE_INFINITY;
+    this.#stored?.resolve(false);
+  }
+}
