@@ -51,6 +51,11 @@ export interface ChannelLimits {
   readonly maxFrameBytes: number;
   /** The most inbound channels of this protocol that one peer may have open. Further channels are refused. */
   readonly maxInboundPerPeer: number;
+  /**
+   * Once this many frames wait, they leave at once, so that the peer works on them while this node makes the next.
+   * Default: all frames of a tick leave together.
+   */
+  readonly earlyFrames?: number;
 }
 
 export interface NetworkEvents {

@@ -1,6 +1,6 @@
 /**
  * A channel on one libp2p stream. This is the hot path of every call, so it does little work per frame.
- * All frames queued in one tick are passed to the stream together (end-of-tick.ts).
+ * All frames queued in one tick are passed to the stream together (end-of-tick.ts), except for `earlyFrames`.
  *
  * Invariants. `onClose` is called exactly once, after all earlier frames. The queue of a caller that ignores
  * backpressure is bounded by `maxQueuedBytes`. When the peer closes its side, this side closes too. A stream that
@@ -19,6 +19,7 @@ import type { FrameMemory } from './frame-memory.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
 import { readBytes, setReading } from './message-streams.ts';
+import { MuxedStream } from './muxed-stream.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
@@ -40,6 +41,8 @@ export interface ChannelHooks {
   readonly clock: Clock;
   /** Shared by the channels of a connection. */
   readonly memory: FrameMemory;
+  /** See `ChannelLimits`. */
+  readonly earlyFrames?: number | undefined;
   reportError(error: unknown, where: string): void;
   /** Called when the channel ends, before the receiver is notified. */
   onEnd(channel: Libp2pChannel): void;
@@ -57,7 +60,7 @@ export class Libp2pChannel implements Channel {
   readonly #waiters = new DrainWaiters();
 
   readonly #writer = new FrameWriter();
-  #flushScheduled = false;
+  #framesOfTick = 0;
 
   #receiver: ChannelReceiver | undefined;
   #inbox: Uint8Array[] = [];
@@ -111,10 +114,9 @@ export class Libp2pChannel implements Channel {
       return false;
     }
     this.#writer.add(frame);
-    if (!this.#flushScheduled) {
-      this.#flushScheduled = true;
-      atEndOfTick('channel', this.flush);
-    }
+    this.#framesOfTick += 1;
+    if (this.#framesOfTick === 1) atEndOfTick('channel', this.flush);
+    if (this.#framesOfTick === this.#hooks.earlyFrames) this.#flushEarly();
     return this.#bytesInFlight() < highWaterBytes || this.#abortWhenFlooded();
   }
 
@@ -171,10 +173,17 @@ export class Libp2pChannel implements Channel {
 
   /** Sends the queued frames. Runs at the end of the tick, unless a caller needs it sooner. */
   readonly flush = (): void => {
-    this.#flushScheduled = false;
+    this.#framesOfTick = 0;
     if (this.#end !== undefined || this.#stream.writableNeedsDrain) return; // 'drain' flushes later.
     this.#guard(() => this.#handOver());
   };
+
+  /** Runs once in a tick at most, because TLS would hold further writes back until the event loop has turned. */
+  #flushEarly(): void {
+    if (!(this.#stream instanceof MuxedStream) || this.#stream.writableNeedsDrain) return;
+    this.#guard(() => this.#handOver());
+    this.#stream.muxer.flush();
+  }
 
   #handOver(): void {
     const waiting = this.#writer.take();

@@ -32,6 +32,8 @@ export interface StreamPort {
   admit(openings: Allowance): void;
   /** Queues one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
   write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean;
+  /** Writes the queued frames now, instead of at the end of the tick. */
+  flush(): void;
   /** Returns whether one more stream of the connection may have a large window. */
   allowsLargeWindow(): boolean;
 }

@@ -312,14 +312,14 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     if (this.#hasGoneAway) return;
     this.#hasGoneAway = true;
     this.write(frameTypes.goAway, 0, 0, code);
-    this.#flush();
+    this.flush();
   }
 
   // Writing.
 
   write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean {
     if (this.maConn.status !== 'open') return false;
-    if (this.#unsentBytes === 0) atEndOfTick('connection', this.#flush);
+    if (this.#unsentBytes === 0) atEndOfTick('connection', this.flush);
     const header = new Uint8Array(headerBytes);
     setWord(header, 0, (type << 16) | flags);
     setWord(header, 4, stream);
@@ -328,11 +328,11 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     if (data instanceof Uint8Array) this.#unsent.push(data);
     else for (const piece of data ?? []) this.#unsent.push(piece);
     this.#unsentBytes += headerBytes + (data?.length ?? 0);
-    if (this.#unsentBytes >= maxUnsentBytes) this.#flush();
+    if (this.#unsentBytes >= maxUnsentBytes) this.flush();
     return !this.maConn.writableNeedsDrain;
   }
 
-  readonly #flush = (): void => {
+  readonly flush = (): void => {
     if (this.#unsentBytes === 0) return;
     // In one piece, because TLS would make a record and a system call of each.
     const bytes = Buffer.concat(this.#unsent, this.#unsentBytes);

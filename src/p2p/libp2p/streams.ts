@@ -116,6 +116,7 @@ export class Streams {
     const hooks: ChannelHooks = {
       clock: this.#port.clock,
       memory: session.frameMemory,
+      earlyFrames: this.#handlers.get(stream.protocol)?.limits.earlyFrames,
       reportError: (error, where) => this.#port.reportError(error, where),
       onEnd: (ended) => {
         session.channels.delete(ended);

@@ -30,6 +30,9 @@ import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
 import { StreamChannels } from './stream-channels.ts';
 
+/** Making this many small calls or replies takes longer than the extra write that lets the peer begin. */
+const earlyFrames = 32;
+
 /** Tracks the progress of registry replication, so that a caller can read what the handler of its call wrote. */
 export interface RegistryHeads {
   /** Sends this node's pending writes. It is called before each reply, so it must be cheap when there are none. */
@@ -331,7 +334,7 @@ export class ClusterMessaging extends LocalMessaging {
   #handle(protocol: string, maxBytes: number, maxInboundPerPeer: number, onChannel: (channel: Channel) => void): void {
     this.#options.network.handle(
       protocol,
-      { maxFrameBytes: maxBytes + maxHeaderBytes, maxInboundPerPeer },
+      { maxFrameBytes: maxBytes + maxHeaderBytes, maxInboundPerPeer, earlyFrames },
       (channel) => {
         // The channel was reset before it arrived here. Its close event has already fired, so it would never be
         // removed.

@@ -14,7 +14,7 @@ async function connected() {
   const start = async (): Promise<Libp2pNetwork> => {
     const settings = { meshName: 'mesh', version: '0.0.0', epoch: 1, onError: () => undefined };
     const network = new Libp2pNetwork({ ...settings, identity: createIdentity(), listen: ['/ip4/127.0.0.1/tcp/0'] });
-    network.handle(protocol, { maxFrameBytes: 100, maxInboundPerPeer: 3 }, (channel) =>
+    network.handle(protocol, { maxFrameBytes: 100, maxInboundPerPeer: 3, earlyFrames: 4 }, (channel) =>
       channel.listen({ onFrame: (frame) => heard.push(...frame), onClose: () => undefined }),
     );
     onTestFinished(() => network.stop());
@@ -51,6 +51,18 @@ it('writes the frames of all streams together, before the event loop goes on', a
   expect(writes()).toBe(1);
   await pollUntil(() => heard.length === 6);
   expect([heard, writes()]).toEqual([[0, 1, 2, 3, 4, 5], 1]);
+});
+
+it('writes the first frames of a burst at once, and the rest in one more write', async () => {
+  const { channels, heard, writes } = await connected();
+  const burst = [0, 1, 2, 3, 4, 5, 6, 7, 8];
+  const writesAfter = burst.map((byte) => {
+    channels[0].send(Uint8Array.of(byte));
+    return writes();
+  });
+  expect(writesAfter).toEqual([0, 0, 0, 1, 1, 1, 1, 1, 1]);
+  await pollUntil(() => heard.length === burst.length);
+  expect([heard, writes()]).toEqual([burst, 2]);
 });
 
 it('writes once in a turn of the event loop, and all that follows in one more write', async () => {
