@@ -67,6 +67,17 @@ it('a restored mesh takes over the values of its ancestor, and deletes that afte
   expect(await has(await restore('fourth'), 'a', 1)).toBe(true);
 });
 
+it('a restored node that is started without its archive says so when a large value is read', async () => {
+  const { archive, found } = await place();
+  const first = await found('first');
+  await write(first, 'a', 1);
+  await first.stop();
+  const dataDir = join(archive, '../second');
+  await restoreFromArchive(archive, dataDir);
+  const second = await node({ dataDir, coordination: { timeoutMs } });
+  expect((await failure(values(second).get('a'), 'ARCHIVE_UNAVAILABLE')).message).toContain('Set archive');
+});
+
 it('neither a drill nor another mesh with the same prefix harms a running one', async () => {
   const { archive, stores, found, restore, partOf } = await place();
   const live = await found('live');

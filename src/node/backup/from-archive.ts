@@ -17,6 +17,7 @@ import { replayArchive } from '../../protocols/coordination/archive/replay.ts';
 import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
 import { continueGroup } from '../../protocols/coordination/group/recovery.ts';
 import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
+import { ColdMarks } from '../../protocols/coordination/values/cold-marks.ts';
 import { holderOf } from '../../protocols/coordination/values/released-values.ts';
 import { dataPartsOf } from '../../protocols/coordination/values/tree-walk.ts';
 import { ValueStore } from '../../protocols/coordination/values/value-store.ts';
@@ -173,7 +174,7 @@ async function restore(
     const wallMs = realClock.wallNow();
     const recovery = requireClock(continueGroup({ former, machine, founder, wallMs }, state), wallMs);
     const homes = await blocksOf(archive, recovery.definition.recovers);
-    const missing = await countMissing(machine.values, homes, full ? stores.get('values') : undefined);
+    const missing = await restoreValues(machine.values, homes, stores.get('values'), full);
     const [mesh = '', zone] = former.name.split('/');
     const feedFile = Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]);
     const stateless = await restoreNamedStates({
@@ -206,20 +207,28 @@ async function restore(
   }
 }
 
-/** Counts the values in use that the archive lacks. With `disk`, it copies the others there. */
-async function countMissing(
+/** Copies the values in use, or marks them as cold. Returns how many the archive lacks. */
+async function restoreValues(
   known: MachineValues,
   homes: ReadonlyMap<Hash, ArchivePart>,
-  disk: ChunkStore | undefined,
+  disk: ChunkStore,
+  isFull: boolean,
 ): Promise<number> {
   function* used(): Generator<KnownValue> {
     for (let some = known.after(undefined, 256); some.length > 0; some = known.after(some.at(-1), 256)) {
       yield* some.filter(({ state }) => state === 'used');
     }
   }
-  if (disk === undefined) return used().reduce((count, { hash }) => count + (homes.has(hash) ? 0 : 1), 0);
-  const values = new ValueStore(disk, realClock);
   let missing = 0;
+  if (!isFull) {
+    const marks = new ColdMarks(disk);
+    for (const value of used()) {
+      if (homes.has(value.hash)) marks.set(value, true);
+      else missing += 1;
+    }
+    return missing;
+  }
+  const values = new ValueStore(disk, realClock);
   const copy = async (value: KnownValue): Promise<void> => {
     const fetch = chunksFrom(async (hash) => homes.get(hash)?.block(hash));
     // The lists are read first, because data is found only through them.
