@@ -178,6 +178,11 @@ export class CommandClient {
     return this.#gate.hasFormat(format, options);
   }
 
+  /** Returns true if `hasFormat` has said so for the present group. */
+  knowsFormat(format: number): boolean {
+    return this.#gate.knowsFormat(format);
+  }
+
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
     return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
   }

@@ -71,6 +71,10 @@ export class FormatGate {
     return { ...(options as Options), timeoutMs: Math.max(1, until - clock.now()) };
   }
 
+  knowsFormat(format: number): boolean {
+    return this.#known >= format;
+  }
+
   async hasFormat(format: number, options: ReadOptions = {}): Promise<boolean> {
     if (this.#known >= format) return true;
     const { ok } = await this.#parts.ask({ kind: 'storage.ready', ...(format > rowsFormat && { format }) }, options);

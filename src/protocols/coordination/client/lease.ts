@@ -26,6 +26,12 @@ export function leaseFromNow(clock: Clock, leaseMs: number): Lease {
   return { beganAt, endsAt: beganAt + usableMs, wallEndsAt: clock.wallNow() + usableMs };
 }
 
+/** Returns an equally long lease that began `agreedMs` later in agreed time, and not after now. */
+export function leaseAfter({ beganAt, endsAt, wallEndsAt }: Lease, agreedMs: number, clock: Clock): Lease {
+  const ms = Math.min(agreedMs * (1 - marginShare), clock.now() - beganAt);
+  return { beganAt: beganAt + ms, endsAt: endsAt + ms, wallEndsAt: wallEndsAt + ms };
+}
+
 export const isOver = (lease: Lease, clock: Clock): boolean => leftOf(lease, clock) <= 0;
 
 export function leftOf(lease: Lease, clock: Clock): number {

@@ -129,14 +129,18 @@ export class Watcher {
     const { topic, key, fromEvent, isReason, everyMs, read, signal, deadline, needsArchive } = wait;
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<T>();
+    // An event during the last read would start another before the wait has ended.
+    let isFound = false;
     const found = (value: T | undefined): void => {
-      if (value !== undefined) resolve(value);
+      if (value === undefined) return;
+      isFound = true;
+      resolve(value);
     };
     let following: Following | undefined;
     following = this.follow({
       topics: [topic],
       key,
-      read: async (over) => found(await read(over)),
+      read: async (over) => (isFound ? undefined : found(await read(over))),
       onEvent: (payload) => {
         if (fromEvent !== undefined) found(fromEvent(payload));
         else if (isReason?.(payload) ?? true) following?.read();

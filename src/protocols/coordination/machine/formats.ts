@@ -9,6 +9,8 @@
 export const newestFormat = 7;
 export const optimisticFormat = 7;
 export const sessionsFormat = 7;
+/** From here on, an exchange of tasks can wait, and an event can bring its task. */
+export const deliveryFormat = 7;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
@@ -26,6 +28,8 @@ export const canValidate = (known = rowsFormat, format = rowsFormat): boolean =>
 export interface Features {
   /** Entries of streams have stamps. */
   readonly stamps: boolean;
+  /** The events of tasks say whether a task is still open, and carry small results. */
+  readonly taskOutcomes: boolean;
   /** A schedule names the old work that its ticks wait for. */
   readonly blockers: boolean;
   /** An agent that falls asleep and has kept nothing leaves no record. */
@@ -44,6 +48,7 @@ export interface Features {
 
 const inFormat6: Features = {
   stamps: false,
+  taskOutcomes: false,
   blockers: false,
   dropsBlank: false,
   accessReserve: false,
@@ -54,6 +59,7 @@ const inFormat6: Features = {
 };
 const inFormat7: Features = {
   stamps: true,
+  taskOutcomes: true,
   blockers: true,
   dropsBlank: true,
   accessReserve: true,
@@ -80,6 +86,8 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
+  if (kind === 'tasks.add') return !('epoch' in request);
+  if (kind === 'tasks.exchange') return !('waitMs' in request);
   if (kind === 'storage.quota') return room === undefined;
   if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part || 'work' in part);
   if (kind.startsWith('schedules.'))

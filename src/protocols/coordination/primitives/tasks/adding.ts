@@ -10,9 +10,10 @@ import type { TaskStore } from './store.ts';
 import { inputOf, newTask, successors, type Task } from './task.ts';
 import { requeue } from './transitions.ts';
 
-export function add(store: TaskStore, { queue, tasks }: CommandOf<'add'>, node: NodeId): Answer {
+export function add(store: TaskStore, { queue, tasks, epoch }: CommandOf<'add'>, node: NodeId): Answer {
   const { context, rows } = store;
   store.queue(queue, node);
+  if (epoch !== undefined) store.sender = { node, epoch };
   let added = 0;
   for (const given of tasks) {
     const { key, addId, delayMs } = given;

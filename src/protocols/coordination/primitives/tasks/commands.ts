@@ -29,6 +29,8 @@ export const maxPauseMs = 31 * 86_400_000;
 export const maxFits = 32;
 /** Maximum number of tasks that one exchange finishes, and that it takes. */
 export const maxExchanged = 64;
+/** The largest input or result in an event. Events go to all who wait on the queue. */
+export const maxEventValueBytes = 2_048;
 /** Longest time that a worker stays in the wait list without repeating its `take`. */
 export const maxWaitMs = 60_000;
 /** Default retention of done or cancelled tasks, and of failed tasks, in milliseconds. */
@@ -130,7 +132,15 @@ const taker = {
 export const endedStates = ['failed', 'cancelled', 'done'] as const;
 
 export const taskCommands = v.variant('kind', [
-  v.strictObject({ kind: v.literal('tasks.add'), queue, tasks: v.array(newTask), sent, keep: v.optional(keep) }),
+  v.strictObject({
+    kind: v.literal('tasks.add'),
+    queue,
+    tasks: v.array(newTask),
+    sent,
+    keep: v.optional(keep),
+    /** Shows that the sender's waiting workers are alive. */
+    epoch: v.optional(taker.epoch),
+  }),
   /** Idempotent: repeating it with the same id returns the same task and renews its lease. */
   v.strictObject({
     kind: v.literal('tasks.take'),
@@ -147,6 +157,8 @@ export const taskCommands = v.variant('kind', [
     /** The number, token and result of each task. */
     ended: v.pipe(v.array(v.strictTuple([whole(), held.token, storedValue])), v.maxLength(maxExchanged)),
     count: whole(0, maxExchanged),
+    /** How long to stay in the wait list if there is no task. An event may then deliver one. */
+    waitMs: v.optional(whole(1, maxWaitMs)),
   }),
   /** Removes the worker from the wait list, and releases its tasks. With `token`, only that one. */
   v.strictObject({ kind: v.literal('tasks.leave'), queue, id, token: v.optional(held.token) }),
@@ -236,7 +248,7 @@ export const holder = v.strictObject({
   epoch: whole(),
   /**
    * Whether its loss counts against the task. False if the task was assigned while the worker waited, since it may be
-   * dead, and until a suspect task begins.
+   * dead, and until a suspect task begins. In the wait list: whether an event may deliver its task.
    */
   knows: v.boolean(),
 });
@@ -307,9 +319,13 @@ export type TakenTask =
 
 /**
  * For each of the first ended tasks, why it was lost, or undefined if it is finished. The others were left alone. Then
- * the key, token, input, adder and number of each task that was taken.
+ * the key, token, input, adder and number of each task that was taken. If the worker waits, the agreed time and a token.
  */
-export const exchangeReply = v.strictTuple([v.array(v.optional(v.string())), v.array(takenTask)]);
+export const exchangeReply = v.strictTuple([
+  v.array(v.optional(v.string())),
+  v.array(takenTask),
+  v.optional(v.strictTuple([v.number(), v.number()])),
+]);
 
 export const taskPage = v.strictObject({ tasks: v.array(taskRecord), next: v.optional(whole()) });
 
@@ -354,9 +370,15 @@ export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v
 
 export const deletedPart = v.object({ deleted: whole(), left: whole() });
 
-/** Emitted with a task's `key` when it changes. */
+/** Emitted with a task's `key` when it changes. It may add that the task is `open`, or its version and result. */
+export const changeEvent = v.object({ open: v.optional(v.boolean()), done: v.optional(v.tuple([whole(), bytes()])) });
 export const changesOf = (queue: string): string => `tasks/changes/${queue}`;
 
 /** Emitted when the waiting worker `id` is assigned a task, or when a task with the criteria `for` becomes ready. */
-export const readyEvent = v.object({ id: v.optional(v.string()), for: v.optional(bytes()) });
+export const readyEvent = v.object({
+  id: v.optional(v.string()),
+  for: v.optional(bytes()),
+  /** The agreed time at which the lease began, and the task. It needs no confirmation. */
+  delivery: v.optional(v.tuple([v.number(), takenTask])),
+});
 export const readyOf = (queue: string): string => `tasks/ready/${queue}`;

@@ -3,15 +3,15 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import type { RowReader } from '../../machine/rows.ts';
 import { renewed } from '../../machine/sessions.ts';
 import type { CommandOf, Holder, TakenTask } from './commands.ts';
 import { assignAll } from './scheduler.ts';
 import type { TaskStore } from './store.ts';
 import { holderFor, loseProcesses, taskFor } from './taking.ts';
-import { criteriaKey, inputOf, remarks, type Task } from './task.ts';
+import { criteriaKey, type Task, takenOf } from './task.ts';
 import { applyAsHolder } from './task-commands.ts';
 import { hold } from './transitions.ts';
+import { addWaiter, findWaiter, removeWaiter, waitUntil } from './workers.ts';
 
 type Exchange = CommandOf<'exchange'>;
 
@@ -21,8 +21,8 @@ const enoughBytes = 64 * 1024;
 const fixedBytes = 256;
 
 export function exchange(store: TaskStore, command: Exchange, node: NodeId): Answer {
-  const { queue, ended } = command;
-  loseProcesses(store, node, command.epoch - 1);
+  const { queue, ended, id, agent, leaseMs, epoch, waitMs } = command;
+  loseProcesses(store, node, epoch - 1);
   const losses: Value[] = [];
   for (const [number, token, result] of ended) {
     if (store.steps <= 0 && losses.length > 0) break;
@@ -38,13 +38,25 @@ export function exchange(store: TaskStore, command: Exchange, node: NodeId): Ans
   }
   // The workers that wait come first for what these tasks held back.
   assignAll(store);
-  return done([losses, takeSome(store, command, node, command.count - (ended.length - losses.length))]);
+  const holder: Holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
+  const count = command.count - (ended.length - losses.length);
+  const taken = takeSome(store, command, holder, count);
+  if (waitMs === undefined || count <= 0) return done([losses, taken]);
+  const { context } = store;
+  const home = store.queue(queue);
+  const waiter = findWaiter(store.rows, home, holder);
+  if (taken.length > 0) {
+    if (waiter !== undefined) removeWaiter(context, home, waiter);
+    return done([losses, taken]);
+  }
+  if (waiter === undefined) addWaiter(context, home, holder, context.time + waitMs);
+  else waitUntil(context, home, { ...waiter, holder }, context.time + waitMs);
+  return done([losses, taken, [context.time, context.nextToken()]]);
 }
 
-function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: number): TakenTask[] {
-  const { id, agent, leaseMs, epoch } = command;
+function takeSome(store: TaskStore, command: Exchange, holder: Holder, count: number): TakenTask[] {
+  const { node, leaseMs } = holder;
   const { context, rows } = store;
-  const holder: Holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
   const queue = store.queue(command.queue, node);
   // A repeated command gets the same tasks, and no others.
   const held = store.holdings.heldBy(queue.name, holder).values();
@@ -69,13 +81,4 @@ function takeSome(store: TaskStore, command: Exchange, node: NodeId, count: numb
     taken.push(one);
   }
   return taken;
-}
-
-function takenOf(rows: RowReader, task: Task): TakenTask {
-  const { failures, losses, maxLosses, trace, group, position, noteBy } = task;
-  const usual = [task.key, task.token, inputOf(rows, task), task.addedBy, task.number] as const;
-  if (failures + losses === 0 && (trace ?? group ?? position ?? noteBy) === undefined) return [...usual];
-  const note = noteBy === undefined ? undefined : (rows.get(remarks, [task.number, 'note']) as Uint8Array);
-  const rest = Object.entries({ failures, losses, maxLosses, trace, group, position, note });
-  return [...usual, Object.fromEntries(rest.filter(([, value]) => value !== undefined))];
 }

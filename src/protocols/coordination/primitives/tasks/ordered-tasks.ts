@@ -20,6 +20,7 @@ import {
 import type { RetryOptions, Sent } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
+import { deliveryFormat } from '../../machine/formats.ts';
 import {
   answerArguments,
   deleteArguments,
@@ -62,8 +63,6 @@ const drainMs = 5_000;
 interface Abortable {
   readonly signal?: AbortSignal | undefined;
 }
-
-/** The caller of `inOrder` gets the outcome. */
 
 export class OrderedTasks implements TaskQueues {
   readonly #tools: CoordinationTools;
@@ -190,8 +189,9 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
         const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
         for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
           part = firstPart(added, at);
+          const { client, epoch } = this.#tools;
           await this.#submit(
-            { kind: 'tasks.add', ...this.#fields, tasks: part },
+            { kind: 'tasks.add', ...this.#fields, tasks: part, ...(client.knowsFormat(deliveryFormat) && { epoch }) },
             { ...options, lane: `tasks ${this.name}` },
           );
         }

@@ -4,10 +4,10 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { reviveThrown } from '../../../../base/thrown.ts';
-import { isReleased, parseReply } from '../../client/answers.ts';
+import { decodeStored, isReleased, parseReply } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
-import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
+import { changeEvent, changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
 import { accepted } from './refusals.ts';
 import { askAgainMs, errorOf, infoOf } from './replies.ts';
 import type { TaskGroupStatus, TaskInfo, Tasks } from './tasks.ts';
@@ -38,6 +38,8 @@ export class TaskReader<Input, Result> {
         `Task '${key}' has not ended within ${duration(afterMs ?? 0)}. It stays in '${queue}'. Raise timeoutMs, or check that the queue has a worker.`,
         { key, afterMs },
       );
+    let readVersion = Number.POSITIVE_INFINITY;
+    let told: readonly [version: number, result: Uint8Array] | undefined;
     const ended = this.#client.until({
       topic: changesOf(queue),
       key,
@@ -45,7 +47,19 @@ export class TaskReader<Input, Result> {
       needsArchive: true,
       signal,
       deadline: afterMs === undefined ? undefined : { afterMs, error: late },
-      read: (over) => this.#read(key, { signal: over }, (record) => this.#outcome(key, record, over)),
+      isReason: (payload) => {
+        const { open, done } = parseReply(changeEvent, payload);
+        told = done;
+        return open !== true;
+      },
+      read: async (over) => {
+        // An event from before the first read may be about an earlier task with this key.
+        if (told !== undefined && told[0] > readVersion) return { result: decodeStored<Result>(told[1]) };
+        return this.#read(key, { signal: over }, (record) => {
+          readVersion = record?.version ?? readVersion;
+          return this.#outcome(key, record, over);
+        });
+      },
     });
     return ended.then(({ result }) => result);
   }

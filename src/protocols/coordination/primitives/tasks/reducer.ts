@@ -59,6 +59,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
       case 'tasks.finish':
         return command.result.length > smallResultBytes ? 'open' : 'end';
       case 'tasks.exchange':
+        if (command.waitMs !== undefined) return 'open';
         return command.ended.some((one) => one[2].length > smallResultBytes) ? 'open' : 'end';
       case 'tasks.ask':
       case 'tasks.answer':

@@ -1,8 +1,10 @@
 /** Reads and writes tasks during one call of the reducer, and keeps their indexes in step. It decides nothing. */
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
 import type { RowContext } from '../../machine/row-reducer.ts';
 import type { Payer, Rows } from '../../machine/rows.ts';
-import { changesOf, readyOf } from './commands.ts';
+import { changesOf, type Holder, maxEventValueBytes, readyOf } from './commands.ts';
 import { Group, type Offer } from './group.ts';
 import { Holdings } from './holdings.ts';
 import { Queue } from './queue.ts';
@@ -44,6 +46,8 @@ export class TaskStore {
   readonly holdings: Holdings;
   /** What is left of `maxSteps`. */
   steps = maxSteps;
+  /** The process that this call shows to be alive. */
+  sender: Pick<Holder, 'node' | 'epoch'> | undefined;
   /** One object for each task, so that all parts of the call see its changes. */
   readonly #tasks = new Map<number, Task>();
   readonly #queues = new Map<string, Queue>();
@@ -139,7 +143,17 @@ export class TaskStore {
     task.version = this.context.nextToken();
     task.changedAt = this.context.time;
     this.#write(before, task);
-    if (isTold) this.context.emit(changesOf(task.queue), { key: task.key });
+    if (isTold) this.context.emit(changesOf(task.queue), this.#eventOf(task));
+  }
+
+  #eventOf(task: Task): Value {
+    const { key } = task;
+    if (!this.context.features.taskOutcomes) return { key };
+    if (isOpen(task)) return { key, open: true };
+    const result = task.state === 'done' ? (task.result ?? this.rows.get(results, [task.number])) : undefined;
+    // A large value may be released before it is fetched, which only a read can tell.
+    if (result === undefined || result.length > maxEventValueBytes || referenceIn(result) !== undefined) return { key };
+    return { key, done: [task.version, result] };
   }
 
   /** Changes a task in a way that its watchers need not hear of. */

@@ -1,4 +1,5 @@
 /** Takes the tasks of one queue for this process's workers. */
+
 import { attempt } from '../../../../base/catching.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { AgentId } from '../../../../base/value.ts';
@@ -10,20 +11,22 @@ import { type Lease, leaseFromNow } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
+import { deliveryFormat } from '../../machine/formats.ts';
 import {
   criteriaPage,
   exchangeReply,
   type Keep,
   maxFits,
   maxWaitMs,
-  readyEvent,
   readyOf,
+  type TakenTask,
   taskRecord,
 } from './commands.ts';
 import { HeldTask, type Slots, type TakenRecord } from './held-task.ts';
 import { accepted } from './refusals.ts';
 import { askAgainMs, errorMessages } from './replies.ts';
 import type { TakeOptions } from './tasks.ts';
+import { Wait } from './wait.ts';
 
 export const defaultLeaseMs = 10_000;
 
@@ -43,7 +46,11 @@ export interface Batch {
   readonly reports: readonly Report[];
   /** How many tasks to take. */
   readonly count: number;
+  /** With this, an exchange that finds no task may go on to wait for one. It is called then. */
+  onWaiting?: () => void;
 }
+
+const oneTask: Batch = { reports: [], count: 1 };
 
 const finished: Answer = { ok: true, value: undefined };
 
@@ -123,7 +130,7 @@ export class Taker<Input, Result> {
     batch: Batch | undefined,
     signal: AbortSignal,
   ): Promise<HeldTask<Input, Result>[]> {
-    const wait = batch === undefined;
+    const wait = batch === undefined || batch.onWaiting !== undefined;
     const taken = await this.#await({ agent, leaseMs, wait, signal, withinMs: Number.POSITIVE_INFINITY, batch });
     return taken === undefined ? [] : this.#hold(taken, leaseMs, true, slots);
   }
@@ -152,9 +159,9 @@ export class Taker<Input, Result> {
   }
 
   async #await(request: TakeRequest): Promise<Taken | undefined> {
-    const { agent, wait, signal, withinMs } = request;
+    const { agent, signal, withinMs, batch } = request;
     const { client, clock } = this.#tools;
-    const { queue } = this.#fields;
+    const topic = readyOf(this.#fields.queue);
     const id = this.#newId();
     const until = clock.now() + withinMs;
     const { promise: over, resolve } = Promise.withResolvers<void>();
@@ -169,21 +176,25 @@ export class Taker<Input, Result> {
       late = new Error('There was no task in time.');
       return late;
     };
+    const meets = (criteria: Uint8Array): boolean => agent !== undefined && this.#meets(agent, criteria);
+    const wait = request.wait ? new Wait(id, meets) : undefined;
+    // From before the command, so that no second one has to look for what happened meanwhile.
+    const unsubscribe = wait && client.subscribe(topic, wait);
     try {
-      let taken = await client.retry((within) => this.#ask(id, request, within), {
-        signal,
-        withinMs,
-        retryUnsent: true,
-      });
-      if (taken === undefined && !wait) return undefined;
-      taken ??= await client.until({
-        topic: readyOf(queue),
-        isReason: (payload) => {
-          const event = parseReply(readyEvent, payload);
-          return event.id === id || (event.for !== undefined && agent !== undefined && this.#meets(agent, event.for));
-        },
+      const retrying = { signal, withinMs, retryUnsent: true };
+      let taken = await client.retry((within) => this.#ask(id, request, wait, within), retrying);
+      if (taken !== undefined) {
+        signal.throwIfAborted();
+        return taken;
+      }
+      if (wait === undefined || (batch !== undefined && wait.joined === undefined)) return undefined;
+      batch?.onWaiting?.();
+      let looks = 0;
+      taken = await client.until({
+        topic,
+        isReason: (payload) => wait.onEvent(payload),
         everyMs: askAgainMs,
-        read: (over) => this.#ask(id, request, { signal: over }),
+        read: (over) => this.#look(id, request, wait, looks++ === 0, { signal: over }),
         signal,
         deadline: withinMs === Number.POSITIVE_INFINITY ? undefined : { afterMs: until - clock.now(), error },
       });
@@ -196,8 +207,26 @@ export class Taker<Input, Result> {
       if (late !== undefined && thrown === late) return undefined;
       throw thrown;
     } finally {
+      unsubscribe?.();
       if (!isLeaving) end();
     }
+  }
+
+  /** Returns the task of a worker in the wait list, if it has one. */
+  async #look(
+    id: string,
+    request: TakeRequest,
+    wait: Wait,
+    isFirst: boolean,
+    within: OrderingOptions,
+  ): Promise<Taken | undefined> {
+    const { client, clock } = this.#tools;
+    const delivered = wait.delivered(clock, request.leaseMs);
+    if (delivered !== undefined) return { id, records: [recordIn(delivered.task)], lease: delivered.lease };
+    // Once for each group, a worker that waits by `tasks.take` changes to an exchange.
+    const changes = isFirst && wait.joined === undefined && (await client.hasFormat(deliveryFormat, within));
+    if (isFirst && !changes && !wait.hasNews) return undefined;
+    return this.#ask(id, { ...request, batch: undefined }, wait, within);
   }
 
   /** Frees what the validators assigned to a take that was given up. They may run that take only after an outage. */
@@ -210,17 +239,25 @@ export class Taker<Input, Result> {
     }
   }
 
-  async #ask(id: string, request: TakeRequest, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
-    const { clock, epoch } = this.#tools;
+  async #ask(
+    id: string,
+    request: TakeRequest,
+    wait: Wait | undefined,
+    within: OrderingOptions,
+    isAgain = false,
+  ): Promise<Taken | undefined> {
+    const { client, clock, epoch } = this.#tools;
     const { agent, leaseMs, batch } = request;
     let taken: Taken;
+    if (wait !== undefined) wait.joined = undefined;
     try {
       await this.#parts.ensureLimits(within);
       const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
       const lease = leaseFromNow(clock, leaseMs);
       const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
-      const records = await (batch !== undefined
-        ? this.#exchange(worker, batch, within)
+      const byExchange = client.knowsFormat(deliveryFormat) ? wait : undefined;
+      const records = await (batch !== undefined || byExchange !== undefined
+        ? this.#exchange(worker, batch ?? oneTask, lease, byExchange, within)
         : this.#takeOne({ ...worker, full: true }, request.wait, within));
       taken = { id, records, lease };
     } catch (error) {
@@ -230,31 +267,40 @@ export class Taker<Input, Result> {
     }
     if (taken.records.length === 0) return undefined;
     // The reply was slow. Repeating the command renews the lease, or reveals that the tasks are lost.
-    if (!isAgain && clock.now() - taken.lease.beganAt > leaseMs / 2) return this.#ask(id, request, within, true);
+    if (!isAgain && clock.now() - taken.lease.beganAt > leaseMs / 2) return this.#ask(id, request, wait, within, true);
     return taken;
   }
 
   async #takeOne(worker: object, wait: boolean, within: OrderingOptions): Promise<TakenRecord[]> {
     const command = { kind: 'tasks.take', ...worker, waitMs: wait ? maxWaitMs : 0 };
     const answer = await this.#tools.client.submit(command, within);
-    // The store is so full that it admits nobody to the wait list. The worker can still poll.
-    if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#takeOne(worker, false, within);
+    if (wait && isFull(answer)) return this.#takeOne(worker, false, within);
     const record = accepted(answer, errorMessages);
     return record === undefined ? [] : [parseReply(taskRecord, record)];
   }
 
-  async #exchange(worker: object, { reports, count }: Batch, within: OrderingOptions): Promise<TakenRecord[]> {
+  async #exchange(
+    worker: object,
+    batch: Batch,
+    lease: Lease,
+    wait: Wait | undefined,
+    within: OrderingOptions,
+  ): Promise<TakenRecord[]> {
+    const { reports, count } = batch;
     const ended = reports.map(({ task, number, result }) => [number, task.token, result]);
-    const answer = await this.#tools.client.submit({ kind: 'tasks.exchange', ...worker, ended, count }, within);
+    const command = { kind: 'tasks.exchange', ...worker, ended, count, ...(wait && { waitMs: maxWaitMs }) };
+    const answer = await this.#tools.client.submit(command, within);
+    if (wait && isFull(answer)) return this.#exchange(worker, batch, lease, undefined, within);
     // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
-    const [losses, tasks] =
+    const [losses, tasks, joined] =
       !answer.ok && reports.length > 0 ? [[], []] : parseReply(exchangeReply, accepted(answer, errorMessages));
     reports.forEach((report, at) => {
       const reason = losses[at];
       if (at >= losses.length) report.settle();
       else report.settle(reason === undefined ? finished : { ok: false, code: 'GRANT_LOST', data: { reason } });
     });
-    return tasks.map(([key, token, input, addedBy, number, rest]) => ({ key, token, input, addedBy, number, ...rest }));
+    if (wait && joined) wait.joined = { lease, at: joined[0], token: joined[1] };
+    return tasks.map(recordIn);
   }
 
   /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next. */
@@ -276,6 +322,13 @@ export class Taker<Input, Result> {
     const tests = attempt(() => compileCriteria(decodeStored(criteria)), isQuorateError);
     return tests?.every((test) => test.holds(record)) ?? false;
   }
+}
+
+/** The store may be so full that it admits nobody to the wait list. The worker can still poll. */
+const isFull = (answer: Answer): boolean => !answer.ok && answer.code === 'LIMIT_EXCEEDED';
+
+function recordIn([key, token, input, addedBy, number, rest]: TakenTask): TakenRecord {
+  return { key, token, input, addedBy, number, ...rest };
 }
 
 function sendAlone({ batch }: TakeRequest): void {

@@ -8,6 +8,7 @@ import {
   type Holder,
   maxWordedQuestions,
   type NewTaskCommand,
+  type TakenTask,
   type TaskRecord,
   taskStates,
 } from './commands.ts';
@@ -185,6 +186,16 @@ export function recordOf(rows: RowReader, task: Task, isFull = false): TaskRecor
   if (questionBy !== undefined) record.questionId = questionIdOf(task);
   if (task.position !== undefined) record.position = task.position;
   return record;
+}
+
+/** Returns the task as its worker gets it. */
+export function takenOf(rows: RowReader, task: Task): TakenTask {
+  const { failures, losses, maxLosses, trace, group, position, noteBy } = task;
+  const usual = [task.key, task.token, inputOf(rows, task), task.addedBy, task.number] as const;
+  if (failures + losses === 0 && (trace ?? group ?? position ?? noteBy) === undefined) return [...usual];
+  const note = noteBy === undefined ? undefined : (rows.get(remarks, [task.number, 'note']) as Uint8Array);
+  const rest = Object.entries({ failures, losses, maxLosses, trace, group, position, note });
+  return [...usual, Object.fromEntries(rest.filter(([, value]) => value !== undefined))];
 }
 
 export type PackedHolder = readonly [

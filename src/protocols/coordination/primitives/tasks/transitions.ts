@@ -1,9 +1,9 @@
 /** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
-import { type Cause, type Holder, keepOpenMs, readyOf } from './commands.ts';
+import { type Cause, type Holder, keepOpenMs, maxEventValueBytes, readyOf } from './commands.ts';
 import { noteAdded } from './deduplication.ts';
 import type { Queue } from './queue.ts';
 import type { Changes, TaskStore } from './store.ts';
-import { successors, type Task } from './task.ts';
+import { inputOf, successors, type Task, takenOf } from './task.ts';
 import { nextWaiter, removeWaiter, type Waiter } from './workers.ts';
 
 /** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
@@ -33,8 +33,21 @@ export function requeue(store: TaskStore, task: Task, changes: Changes = {}): vo
 
 export function assign(store: TaskStore, queue: Queue, waiter: Waiter, task: Task, changes: Changes = {}): void {
   removeWaiter(store.context, queue, waiter);
-  hold(store, task, waiter.holder, confirmMs, changes);
-  store.context.emit(readyOf(task.queue), { id: waiter.holder.id });
+  const { context, rows } = store;
+  const { holder } = waiter;
+  const knows = mayDeliver(store, holder, { ...task, ...changes });
+  hold(store, task, { ...holder, knows }, knows ? holder.leaseMs : confirmMs, changes);
+  context.emit(readyOf(task.queue), { id: holder.id, ...(knows && { delivery: [context.time, takenOf(rows, task)] }) });
+}
+
+/**
+ * A worker that begins without confirming looks like one that died while it waited. So it must have just shown that it
+ * is alive, or its lease must end as soon as a confirmation would. And its loss must be the task's first of many.
+ */
+function mayDeliver({ sender, rows }: TaskStore, { knows, node, epoch, leaseMs }: Holder, task: Task): boolean {
+  if (!knows || task.losses > 0 || task.maxLosses !== undefined || task.noteBy !== undefined) return false;
+  const isAlive = sender?.node === node && sender.epoch === epoch;
+  return (isAlive || leaseMs <= confirmMs) && inputOf(rows, task).length <= maxEventValueBytes;
 }
 
 export function hold(

@@ -3,8 +3,8 @@
  *
  * While the queue has tasks, an exchange reports the results that are there and takes tasks for their slots and for free
  * ones. It serves at most half of the slots, so the worker works on one half while the validators order the other. When
- * an exchange comes back short, one slot goes to the queue's wait list, so that other workers get their turn. From the
- * task that it gets, the number of slots in use doubles with each answer.
+ * an exchange comes back short, one slot goes to the queue's wait list, so that other workers get their turn. An exchange
+ * that finds nothing joins it at once. From the task that it gets, the number of slots in use doubles with each answer.
  */
 
 import type { Timer } from '../../../../base/runtime/clock.ts';
@@ -51,6 +51,7 @@ export class WorkerPool<Input, Result> implements Slots {
   /** The slots that commands in flight may fill. */
   #asked = 0;
   #exchanges = 0;
+  /** Whether a slot is in the wait list, or an exchange may put one there. */
   #isWaiting = false;
   /** Set while a second exchange waits for a later turn of the event loop. */
   #stagger: Timer | undefined;
@@ -159,21 +160,32 @@ export class WorkerPool<Input, Result> implements Slots {
   /** Sends an exchange, or without a batch waits for one task. */
   async #take(batch: Batch | undefined): Promise<void> {
     const { taker, takeOptions, concurrency } = this.#parts;
-    const slots = batch === undefined ? 1 : Math.max(batch.count, batch.reports.length);
+    let slots = batch === undefined ? 1 : Math.max(batch.count, batch.reports.length);
+    let isExchange = batch !== undefined;
+    const mayWait = !this.#isWaiting;
+    this.#isWaiting = true;
     this.#asked += slots;
-    if (batch === undefined) this.#isWaiting = true;
-    else this.#exchanges += 1;
+    if (isExchange) this.#exchanges += 1;
+    if (batch !== undefined && mayWait) {
+      batch.onWaiting = () => {
+        this.#asked -= slots - 1;
+        this.#exchanges -= 1;
+        this.#credit = 0;
+        [slots, isExchange] = [1, false];
+        this.#stir?.();
+      };
+    }
     try {
       const tasks = await taker.takeFor(this, takeOptions, batch, this.#over);
-      const isShort = tasks.length < (batch?.count ?? 1);
+      const isShort = isExchange && tasks.length < (batch as Batch).count;
       this.#credit = isShort ? 0 : Math.min(concurrency, this.#credit + 2 * tasks.length);
       for (const task of tasks) this.#start(task);
     } catch (error) {
       this.#failed.abort(error);
     }
     this.#asked -= slots;
-    if (batch === undefined) this.#isWaiting = false;
-    else this.#exchanges -= 1;
+    if (mayWait) this.#isWaiting = false;
+    if (isExchange) this.#exchanges -= 1;
     this.#stir?.();
   }
 

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
+import { decodeStored } from '../../../../../src/protocols/coordination/client/answers.ts';
 import { costly, seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';
@@ -21,12 +21,15 @@ function seen(replica: Replica): unknown {
   };
 }
 
-/** Rows announce their usage too, which shifts the revisions. */
+/** Rows announce their usage too, which shifts the revisions. Their changes say more than the key. */
 const eventsOf = ({ machine }: Replica): unknown =>
   machine
     .takeEvents()
     .filter(({ topic }) => topic.startsWith('tasks/'))
-    .map(({ topic, payload }) => [topic, decodeValue(payload)]);
+    .map(({ topic, payload }) => {
+      const { open: _open, done: _done, ...event } = decodeStored<Record<string, unknown>>(payload);
+      return [topic, event];
+    });
 
 function compare(all: readonly Step[], convertAt: number): void {
   const [old, rows] = [new Replica({ format: 5 }), new Replica({ format: convertAt < 0 ? 6 : 5 })];

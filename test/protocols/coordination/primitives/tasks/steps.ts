@@ -84,6 +84,16 @@ const ofGroups = [
   { weight: 10, arbitrary: make('add', { queue, tasks: fc.array(newer, { maxLength: 3 }) }) },
   { weight: 5, arbitrary: make('add', { queue, tasks: newer.map((one) => [{ ...one, after: [], replace: true }]) }) },
   { weight: 10, arbitrary: make('take', { ...take, full }) },
+  {
+    weight: 5,
+    arbitrary: make('exchange', {
+      ...take,
+      ended: fc.constant([]),
+      count: fc.constant(1),
+      waitMs: fc.constant(30_000),
+    }),
+  },
+  { weight: 3, arbitrary: make('add', { ...add, epoch: fc.constant(1) }) },
   { weight: 5, arbitrary: make('limit', { queue, group, limits }) },
   { weight: 2, arbitrary: make('pause', { queue, paused: fc.constantFrom(true, false, false) }) },
   { weight: 2, arbitrary: make('ask', { ...held, question: fc.constantFrom('which?', 'when?'), position }) },
@@ -115,7 +125,7 @@ const epochs = new WeakMap<Replica, Record<string, number>>();
 /** Runs the step with the number `at`. */
 export function play(replica: Replica, { client: by, afterMs, command }: Step, at: number): Told {
   replica.pass(afterMs);
-  if (command.kind === 'tasks.take' || command.kind === 'tasks.leave') {
+  if (['tasks.take', 'tasks.exchange', 'tasks.leave'].includes(command.kind)) {
     const { restarts, ...fields } = command;
     const known = epochs.get(replica) ?? {};
     const epoch = (known[by] ?? 1) + Number(restarts === true);
@@ -124,7 +134,7 @@ export function play(replica: Replica, { client: by, afterMs, command }: Step, a
     const formers = replica.list(String(command['queue'])).map(({ former }) => former?.id);
     let id = 10 * epoch + Number(command['id']);
     while (formers.includes(idOf(id))) id += 1_000;
-    const worker = { id: idOf(id), ...(command.kind === 'tasks.take' && { epoch }) };
+    const worker = { id: idOf(id), ...(command.kind !== 'tasks.leave' && { epoch }) };
     return replica.apply(by, { ...fields, ...worker });
   }
   if (command['token'] !== 0) return replica.apply(by, command);

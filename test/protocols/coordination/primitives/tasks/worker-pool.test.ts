@@ -44,7 +44,7 @@ it.each([
   const working = queue.work(() => 'done', { concurrency, signal: over.signal });
   await settle();
   expect(await states()).toEqual({ done: count });
-  // The first tasks are only taken. At the end, the worker joins the wait list and looks once more.
+  // The first tasks are only taken. At the end, the worker joins the wait list and changes to an exchange.
   expect(commits.mock.calls.length).toBe(commands + 1 + 2);
   expect(timers.mock.calls.length).toBeLessThan(5);
   over.abort();
