@@ -101,19 +101,22 @@ export interface FramePosition {
 const placeOf = ({ kind, epoch, seq, view }: Head | LogRecord, ordinal: number, pad: Uint8Array): string =>
   `log ${pad.subarray(0, 12).join()} ${ordinal} ${kind} ${epoch} ${seq} ${view}`;
 
-/** Returns the parts of a frame in order, before `whiten`. */
+const zeros = new Uint8Array(granuleBytes);
+
+/** Returns the parts of a frame in order. Copy them before `whiten`. */
 export function frameParts(
   entry: Entry,
   { ordinal, settled }: FramePosition,
   pad: Uint8Array,
   cipher?: Sealing,
 ): Uint8Array[] {
-  const head = Buffer.alloc(granuleBytes);
+  // From the pool: a small array of its own is moved off the heap for its checksum, which costs more than the rest.
+  const head = Buffer.allocUnsafe(granuleBytes).fill(0);
   const body =
     entry.kind === 'closed'
       ? new Uint8Array(0)
       : (cipher?.seal(entry.bytes, placeOf(entry, ordinal, pad)) ?? entry.bytes);
-  const padding = new Uint8Array(roundUp(body.length) - body.length);
+  const padding = zeros.subarray(0, roundUp(body.length) - body.length);
   head.writeUInt32LE(headMagic, 0);
   head.writeUInt32LE(body.length, 4);
   head.writeUInt32LE(ordinal, 8);
@@ -129,10 +132,13 @@ export function frameParts(
   return [head, body, padding];
 }
 
+const mask = new Int32Array(granuleBytes / 4);
+const maskBytes = new Uint8Array(mask.buffer);
+
 /** XORs whole granules with the pad in place; a second call restores them. `bytes` must be 4-byte aligned. */
 export function whiten(bytes: Uint8Array, pad: Uint8Array): void {
-  const words = new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
-  const mask = new Uint32Array(Uint8Array.from(pad).buffer);
+  const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
+  maskBytes.set(pad);
   for (let at = 0; at < words.length; at++) words[at] = (words[at] as number) ^ (mask[at & 15] as number);
 }
 
