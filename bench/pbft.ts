@@ -1,6 +1,6 @@
 /**
- * Measures commands ordered by validators: four replicas that tolerate a malicious one, and three that tolerate a
- * crash. Each replica is a process with its log on disk. The client is this process, which is not a validator.
+ * Measures commands ordered by validators: four replicas that tolerate a malicious one, three that tolerate a crash,
+ * and a single one. Each is a process with its log on disk. The client is this process, which is not a validator.
  * The reference runs in alternating rounds: three etcd members (Debian's `etcd-server`), which tolerate only a crash,
  * and neither encrypt nor sign.
  *
@@ -38,6 +38,7 @@ async function round(load: Load, warmUp: number): Promise<Round> {
 
 const four: Round[] = [];
 const three: Round[] = [];
+const single: Round[] = [];
 const etcd: EtcdFigures[] = [];
 const viewChanges: number[] = [];
 
@@ -55,10 +56,11 @@ for (let at = 0; at < rounds; at++) {
   await measure(four, 4, 1, 1);
   etcd.push(await measureEtcd({ directory, puts: commands, rounds: 1, seconds, kills: 1 }));
   await measure(three, 3, 0, 0);
+  await measure(single, 1, 0, 0);
 }
 
 report(
-  'pbft: four replicas (f = 1), three (f = 0) and three members of etcd, a process each, synced to disk',
+  'pbft: four replicas (f = 1), three (f = 0), one, and three members of etcd, a process each, synced to disk',
   {
     replicas: 4,
     f: 1,
@@ -70,6 +72,8 @@ report(
     viewChangeMs: median(viewChanges),
     crash3CommitP50Ms: median(three.map(({ p50 }) => p50)),
     crash3OpsPerSec64: median(three.map(({ perSec64 }) => perSec64)),
+    singleCommitP50Ms: median(single.map(({ p50 }) => p50)),
+    singleOpsPerSec64: median(single.map(({ perSec64 }) => perSec64)),
     etcdPutP50Ms: median(etcd.map(({ etcdPutP50Ms }) => etcdPutP50Ms)),
     etcdOpsPerSec64: median(etcd.map(({ etcdOpsPerSec64 }) => etcdOpsPerSec64)),
     etcdLeaderKilledMs: median(etcd.map(({ etcdLeaderKilledMs }) => etcdLeaderKilledMs)),

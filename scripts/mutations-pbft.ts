@@ -333,6 +333,18 @@ const mutations: readonly Mutation[] = [
     find: 'if (!good && !asked) return;',
     replace: 'if (!asked) return;',
   },
+  {
+    name: 'commits: only the primary gets them, although two do not decide',
+    file: 'normal-case.ts',
+    find: 'quorumOf(state.group) > 2 ||',
+    replace: 'state.group.f > 0 ||',
+  },
+  {
+    name: 'commits: a backup never gets that of another',
+    file: 'status.ts',
+    find: 'const mayVote = slot.commitView === view ||',
+    replace: 'const mayVote = (slot.commitView === view && (state.group.f > 0 || isPrimary(state))) ||',
+  },
 ];
 
 const { values } = parseArgs({

@@ -268,8 +268,18 @@ function checkPrepared(turn: Turn, slot: Slot): void {
     turn.effects.push({ type: 'persist', record: { kind: 'prepared', epoch, seq, view, bytes } });
   }
   slot.commits.set(state.self, { view, digest });
-  broadcast(turn, { type: 'commit', epoch, view, seq, digest, replica: state.self });
+  sendCommit(turn, { type: 'commit', epoch, view, seq, digest, replica: state.self });
   checkCommitted(turn, slot, view, digest);
+}
+
+/**
+ * Where two votes decide, each backup has enough with its own and the primary's, so only the primary needs a backup's.
+ * Safety never depends on a message arriving. If the primary's vote fails, a status brings the others (status.ts).
+ */
+function sendCommit(turn: Turn, commit: Commit): void {
+  const { state } = turn;
+  if (quorumOf(state.group) > 2 || isPrimary(state)) broadcast(turn, commit);
+  else send(turn, primaryOf(state.group, commit.view), commit);
 }
 
 export function onCommit(turn: Turn, message: Commit): void {

@@ -177,8 +177,21 @@ describe('with f = 0', () => {
       'prePrepare 0/1 → r1 r2',
       'commit 0/1 → r1 r2',
     ]);
-    expect(table.pass('prePrepare', 0, 1)).toEqual(['persist proposal 0/1', 'commit 0/1 → r0 r2']);
+    expect(table.pass('prePrepare', 0, 1)).toEqual(['persist proposal 0/1', 'commit 0/1 → r0']);
     expect(table.pass('commit', 1, 0)).toEqual(['reply → client', 'execute 1']);
+  });
+
+  it.each([2, 3, 4, 5])('lets all of %i validators decide without asking for a vote', (n) => {
+    expect(new Table({ n, f: 0 }).open().executed()).toEqual(Array(n).fill(1));
+  });
+
+  it('lets two backups decide in the same view if the primary dies before it votes', () => {
+    const table = new Table({ n: 3, f: 0 }).open();
+    table.order(1, 'a', ({ from, to, message }) => to === 0 || (from === 0 && message.type === 'commit'));
+    expect(table.executed()).toEqual([1, 1, 1]);
+    table.pause(100, ({ from, to }) => from === 0 || to === 0);
+    expect(table.executed()).toEqual([1, 2, 2]);
+    expect(table.states.map(({ view }) => view)).toEqual([0, 0, 0]);
   });
 
   it('decides alone in a group of one', () => {
