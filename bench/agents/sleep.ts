@@ -1,20 +1,15 @@
 /** Measures memory and wakes while the number of sleeping agents grows. */
 import assert from 'node:assert/strict';
 import { hash, randomInt } from 'node:crypto';
-import { mock } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fencedAfter } from '../../src/agents/states/version-vector.ts';
-import { encodeLarge } from '../../src/base/encoding/codec.ts';
-import { msToStamp } from '../../src/base/runtime/hlc.ts';
 import type { Mesh } from '../../src/index.ts';
-import { unwrap } from '../../src/protocols/coordination/client/answers.ts';
-import { CommandClient } from '../../src/protocols/coordination/client/client.ts';
 import { quantile } from '../harness.ts';
 import type { Group } from '../storage/group.ts';
 import type { Hosts } from './hosts.ts';
 
 const callers = 128;
-const writers = 1_024;
+/** Fewer leave the batches of the validators small. */
+const creators = 2_048;
 const timedWakes = 200;
 const patience = { timeoutMs: 60_000 };
 
@@ -36,28 +31,6 @@ async function perSecond(from: number, to: number, atOnce: number, work: (n: num
     while (next < to) await work(next++);
   };
   return ((to - from) * 1_000) / (await timed(() => Promise.all(Array.from({ length: atOnce }, loop))));
-}
-
-/** A mesh does not hand out the client that sends its commands, so this watches it send one. */
-async function clientOf(mesh: Mesh): Promise<CommandClient> {
-  const spy = mock.method(CommandClient.prototype, 'submit');
-  await mesh.coordination.counter('commits').add(1);
-  const client = spy.mock.calls[0]?.this;
-  spy.mock.restore();
-  return client instanceof CommandClient ? client : assert.fail('The counter sent no command.');
-}
-
-/** Stores the row that a wake, a save and a sleep leave, with one command instead of their three. */
-async function writeRecord(client: CommandClient, n: number): Promise<void> {
-  const save = { ...fencedAfter([], msToStamp(Date.now())), kind: 'user', state: encodeLarge('A state', stateOf(n)) };
-  unwrap(await client.repeat({ kind: 'states.save', id: idOf(n), save, need: 'new' }, patience));
-}
-
-/** Returns the processor time of the validators and of this process together. */
-async function cpuUs(validators: Group['founders']): Promise<number> {
-  const { user, system } = process.cpuUsage();
-  const all = await Promise.all(validators.map((one) => one.ask('measure')));
-  return all.reduce((sum, one) => sum + one.cpuUs, user + system);
 }
 
 async function untilAllSleep(mesh: Mesh): Promise<void> {
@@ -101,23 +74,16 @@ export async function sleepFigures(
   sleeping: number,
   wakes: number,
 ): Promise<Record<string, number | null>> {
-  const client = await clientOf(mesh);
-  console.error(
-    `${wakes} agents are created by a call that saves. The records of the other ${sleeping - wakes} are written ` +
-      "without a wake, each with the command by which a host archives a state ('states.save').",
-  );
-  const create = (n: number) => mesh.call(idOf(n), stateOf(n), { method: 'write', ...patience });
+  const create = async (n: number): Promise<void> => {
+    await mesh.call(idOf(n), stateOf(n), { method: 'write', ...patience });
+    if ((n + 1) % 50_000 === 0)
+      console.error(`${n + 1} of ${sleeping} agents, after ${Math.round(process.uptime())} s`);
+  };
   const figures: Record<string, number | null> = { sleeping: null, rssMBAt100k: null, rssMBAt1M: null };
-  figures['createdByCalls'] = wakes;
-  figures['writtenAsRecords'] = sleeping - wakes;
-  figures['createsPerSec'] = await perSecond(0, wakes, callers, create);
-  await untilAllSleep(mesh);
-
-  let filled = wakes;
+  let filled = 0;
   for (const size of [...[100_000, 1_000_000].filter((one) => one < sleeping && one >= 2 * wakes), sleeping]) {
-    const before = await cpuUs(founders);
-    figures['recordsPerSec'] = await perSecond(filled, size, writers, (n) => writeRecord(client, n));
-    figures['cpuUsPerRecord'] = ((await cpuUs(founders)) - before) / (size - filled);
+    figures['createsPerSec'] = await perSecond(filled, size, creators, create);
+    await untilAllSleep(mesh);
     filled = size;
     Object.assign(figures, await wakeFigures(mesh, size, wakes));
     const validators = await Promise.all(founders.map((one) => one.ask('measure')));
@@ -125,7 +91,7 @@ export async function sleepFigures(
     figures[`liveMBAt${labelOf(size)}`] = Math.max(...(await Promise.all(founders.map((one) => one.ask('liveMB')))));
     figures[`hostRssMBAt${labelOf(size)}`] = await hosts.rssMB();
   }
-  figures['sleeping'] = Number(unwrap(await client.query({ kind: 'states.count', of: 'user' })));
+  figures['sleeping'] = (await mesh.agents.kinds()).find(({ kind }) => kind === 'user')?.agents ?? 0;
   assert.equal(figures['sleeping'], sleeping);
   return figures;
 }

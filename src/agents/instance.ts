@@ -39,6 +39,8 @@ export interface InstanceParts {
 export interface InstanceOwner {
   /** The timestamp of the registration. The earliest one wins. */
   readonly claim: number;
+  /** Other nodes may hear of the registration a moment later. */
+  readonly mayWait?: boolean;
   /** The validators must grant the id before anything else happens. */
   readonly needsGrant: boolean;
   /** It stays registered after `stop`, until `leave`, so that messages wait for its successor. */
@@ -169,14 +171,14 @@ export class AgentInstance {
 
   async #register(): Promise<Registration> {
     const { clock, registry } = this.#parts;
-    const { claim, needsGrant } = this.#owner;
+    const { claim, needsGrant, mayWait } = this.#owner;
     const { metadata, startTimeoutMs } = this.kind.config;
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
     for (let tries = 0; ; tries++) {
       try {
-        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make });
+        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make, mayWait });
       } catch (error) {
         // The factory runs once: it may have failed, or its agent may have the token of a grant that has ended now.
         const isFinal = signal.aborted || (made !== undefined && (needsGrant || this.#handler === undefined));

@@ -1,6 +1,7 @@
 /** The owner of the instances of sleeping agents in this process: wakes them on request, and makes room for them. */
 
 import { keepNewest } from '../../base/collections/newest.ts';
+import { encodeInOrder } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
@@ -36,7 +37,7 @@ export interface SleepingKind extends HostedKind {
 
 export interface HostParts extends InstanceParts, Pick<CoordinationTools, 'suspects'> {
   readonly self: NodeId;
-  readonly registry: Pick<LocalRegistry, 'host' | 'usage'>;
+  readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late'>;
   readonly records: Records;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
@@ -127,11 +128,18 @@ export class Host {
       const answer = await activation.started;
       if (answer === undefined && activation.instance?.isOpen === true) {
         this.#activityOf(id)?.expect();
-        return { is: 'awake', claim: activation.instance.claim };
+        return { is: 'awake', claim: activation.instance.claim, ...this.#entryFor(request) };
       }
       const last = (await activation.gone) ?? answer;
       if (last !== undefined && (hasBegun || last.is !== 'absent')) return last;
     }
+  }
+
+  #entryFor({ id, takesEntry }: WakeRequest) {
+    const gathered = this.#parts.registry.late?.gathered;
+    if (!takesEntry) gathered?.publish();
+    const entry = gathered?.get(id);
+    return entry !== undefined && { entry: encodeInOrder(entry) };
   }
 
   /** Resolves when the agent no longer runs here, with false if it did not. */
@@ -217,6 +225,7 @@ export class Host {
     return {
       claim: Math.max(0, firstClaim - record.token),
       needsGrant: false, // The record has one holder.
+      mayWait: true,
       staysRegistered: false,
       open: async (_, signal) => {
         await this.#admit(activation, record, signal);

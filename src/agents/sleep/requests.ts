@@ -5,6 +5,7 @@ import { numberFrom } from '../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../crdt/registry/record.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
+import { maxEntryBytes } from '../../protocols/registry/late-entries.ts';
 
 export const hostId = 'quorate\thost';
 
@@ -25,10 +26,16 @@ export const wakeRequest = v.object({
   input: v.optional(v.unknown()),
   /** It wakes only if it still is one. */
   isOrphan: v.optional(v.boolean()),
+  /** The sender takes the registry's entry from the answer, so the host need not publish it at once. */
+  takesEntry: v.optional(v.boolean()),
 });
 
 export const wakeAnswer = v.variant('is', [
-  v.object({ is: v.literal('awake'), claim }),
+  v.object({
+    is: v.literal('awake'),
+    claim,
+    entry: v.optional(v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length <= maxEntryBytes)),
+  }),
   v.object({ is: v.literal('elsewhere'), node }),
   /** This host cannot wake it now. Another one may. With `isTooOld`, only one with newer code. */
   v.object({

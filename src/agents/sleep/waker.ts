@@ -1,6 +1,7 @@
 /** The side of the sender: finds an agent that may be asleep, and has a host wake it. */
 
 import * as v from 'valibot';
+import { decodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
@@ -11,7 +12,7 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { recordLeaseMs } from '../states/commands.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
@@ -31,7 +32,7 @@ export interface Supervised {
 export interface WakerParts {
   readonly clock: Clock;
   readonly entries: Pick<SharedEntries, 'self' | 'livenessOf' | 'nameOf'>;
-  readonly registry: Pick<Registry, 'lookup'>;
+  readonly registry: Pick<LocalRegistry, 'lookup' | 'late'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;
   readonly kinds: SleepingKinds;
@@ -79,11 +80,11 @@ export class MeshWaker implements Waker {
     return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
   }
 
-  /** Also resolves with undefined if the agent is no longer an orphan. */
+  /** Also resolves with undefined if the agent is no longer an orphan. The default options are those of a message. */
   async find(
     id: AgentId,
     search: WakeAttempt,
-    { node: first, ...options }: WakeOptions = {},
+    { node: first, ...options }: WakeOptions = { takesEntry: true },
   ): Promise<AgentAddress | undefined> {
     const { clock } = this.#parts;
     let { refused } = search;
@@ -145,11 +146,15 @@ export class MeshWaker implements Waker {
   }
 
   async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
-    const { messaging, placer, entries } = this.#parts;
+    const { messaging, placer, entries, registry } = this.#parts;
     // The host counts its own.
     using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
     try {
-      return v.parse(wakeAnswer, await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs }));
+      const reply = await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs });
+      const answer = v.parse(wakeAnswer, reply);
+      const entry = answer.is === 'awake' && answer.entry !== undefined ? decodeValue(answer.entry) : undefined;
+      if (entry?.ok) registry.late?.expect(node, request.id, entry.value);
+      return answer;
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) throw error;
       const isSilent = isQuorateError(error) && error.code !== 'HANDLER_FAILED';
@@ -166,7 +171,7 @@ export class MeshWaker implements Waker {
     if (!this.mayWake(id)) return { spot: this.addressOf(id), why: 'its kind no longer has idleMs' };
     const lastAt = clock.now() + findMs;
     const search: WakeAttempt = { refused, why: undefined, isWanted: () => clock.now() < lastAt };
-    const spot = await this.find(id, search);
+    const spot = await this.find(id, search, {});
     return spot === undefined ? { why: this.#whyLate(id, search.why) } : { spot };
   }
 

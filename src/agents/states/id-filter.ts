@@ -6,20 +6,35 @@
  *
  * The numbers here are part of the agreed state.
  */
+
 import { hash } from 'node:crypto';
+import { keepNewest } from '../../base/collections/newest.ts';
 
 /** All bits of an id lie in one block, so that a new id changes one row. */
 export const blockBytes = 256;
 /** With 50,000 ids, about 1.5 % of other ids seem to be there. */
 export const filterBytes = 256 * blockBytes;
 
-/** Returns the block of an id, and its bits in that block. */
-export function positionOf(id: string): { readonly block: number; readonly bits: readonly number[] } {
-  const digest = Buffer.from(hash('sha256', id, 'hex'), 'hex');
-  return { block: digest[0] as number, bits: [1, 3, 5].map((at) => digest.readUInt16BE(at) % (8 * blockBytes)) };
+/** The block of an id, and its bits in that block. */
+interface Position {
+  readonly block: number;
+  readonly bits: readonly number[];
 }
 
-const hasBits = (block: Uint8Array, bits: readonly number[]): boolean =>
+/** Each new agent of a kind asks for the same marks. */
+const recent = new Map<string, Position>();
+
+export function positionOf(id: string): Position {
+  let position = recent.get(id);
+  if (position === undefined) {
+    const digest = Buffer.from(hash('sha256', id, 'hex'), 'hex');
+    position = { block: digest[0] as number, bits: [1, 3, 5].map((at) => digest.readUInt16BE(at) % (8 * blockBytes)) };
+    keepNewest(recent, id, position, 256);
+  }
+  return position;
+}
+
+export const hasBits = (block: Uint8Array, bits: readonly number[]): boolean =>
   bits.every((bit) => ((block[bit >> 3] as number) & (1 << (bit & 7))) !== 0);
 
 /** Returns false if all of them were set already. */

@@ -7,7 +7,7 @@ import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols
 import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
 import { type ArchivedSave, savedTopic } from './commands.ts';
 import { forgetOrphan } from './holds.ts';
-import { blockBytes, filterBytes, positionOf, setBits } from './id-filter.ts';
+import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
@@ -93,6 +93,8 @@ export function putSave(
   if (context.features.saveEvents && save.savedAt > 0 && id.startsWith(`${save.kind}/`))
     context.emit(savedTopic(save.kind), id);
   if (save.until !== undefined) context.schedule({ at: save.until, key: id, kind: 'retention' }, payer);
+  const isAlike = (other: StoredSave): boolean => exists(other) && other.kind === save.kind;
+  if (before.length > 0 && exists(save) && before.every(isAlike)) return;
   const [were, are] = [before, [save, ...stay.filter(isElsewhere)]].map(
     (all) => new Set(all.filter(exists).map(({ kind }) => kind)),
   ) as [Set<string>, Set<string>];
@@ -121,8 +123,10 @@ export function forgetDeletion({ key, at }: RowDeadline, { rows }: RowContext): 
 export function addToFilter(texts: readonly string[], payer: Payer, { rows }: RowContext): void {
   for (const text of texts) {
     const { block, bits } = positionOf(text);
-    const bytes = Uint8Array.from(rows.get(filter, [block]) ?? new Uint8Array(blockBytes));
-    if (!setBits(bytes, bits)) continue;
+    const stored = rows.get(filter, [block]) ?? new Uint8Array(blockBytes);
+    if (hasBits(stored, bits)) continue;
+    const bytes = new Uint8Array(stored);
+    setBits(bytes, bits);
     rows.put(filter, [block], bytes, payer);
     rows.put(filterVersion, [], (rows.get(filterVersion, []) ?? 0) + 1, payer);
   }

@@ -5,6 +5,7 @@
  * previous value, so that all nodes reach the same view. A claim with a timestamp more than a minute ahead takes effect
  * only when the local clock is within a minute of it.
  */
+
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -13,13 +14,14 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { PaceRates } from '../../crdt/feeds/entry-pace.ts';
 import type { Feeds } from '../../crdt/feeds/feeds.ts';
-import type { Criteria } from '../../crdt/registry/criteria.ts';
+import { type Criteria, equalValues } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
 import { type AgentRecord, makeRecord } from '../../crdt/registry/record.ts';
 import { entryOfRecord, recordOfEntry } from '../../crdt/registry/record-fields.ts';
 import type { Claim } from '../../crdt/registry/view.ts';
 import type { Membership } from '../membership/membership.ts';
 import { LiveNodeFeeds } from '../sharing/live-node-feeds.ts';
+import { ExpectedEntries, GatheredEntries } from './late-entries.ts';
 import { LocalRegistry, type RegistryDependencies } from './local-registry.ts';
 import { PrematureClaims } from './premature-claims.ts';
 
@@ -66,6 +68,8 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   /** Strong claims whose proofs cannot be verified yet. The claims themselves stay in their authors' feeds. */
   readonly #unverified = new Map<NodeId, Set<AgentId>>();
   readonly #living: LiveNodeFeeds;
+  readonly #gathered: GatheredEntries;
+  readonly #expected: ExpectedEntries;
   #malformed = 0;
   #last: RefusedEntries['last'];
   #stopping: Promise<void> | undefined;
@@ -86,6 +90,9 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
       forget: (author) => this.#forget(author),
     });
     this.#premature = new PrematureClaims(clock, (author, ids) => this.#living.read(author, ids));
+    this.#gathered = new GatheredEntries(feeds, clock);
+    this.#expected = new ExpectedEntries(clock, (author, id) => this.#living.read(author, [id]));
+    this.late = { gathered: this.#gathered, expect: (...sent) => this.#expect(...sent) };
     this.#living.start();
   }
 
@@ -106,16 +113,26 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   async #stop(): Promise<void> {
     this.#living.stop();
     this.#premature.clear();
+    this.#expected.stop();
+    this.#gathered.publish();
     await super.stop();
     await this.#on.flush();
   }
 
-  protected override write(record: AgentRecord): void {
-    this.#on.feeds.set('registry', record.id, entryOfRecord(record));
+  protected override write(record: AgentRecord, mayWait = false): void {
+    const entry = entryOfRecord(record);
+    if (!mayWait || !this.#gathered.add(record.id, entry)) {
+      this.#gathered.publish();
+      this.#on.feeds.set('registry', record.id, entry);
+    }
     super.write(record);
   }
 
   protected override erase(id: AgentId): void {
+    const isGathered = this.#gathered.get(id) !== undefined;
+    this.#gathered.publish();
+    // In one envelope the two would cancel out, and a node that expects the record would keep it.
+    if (isGathered) void this.#on.flush();
     this.#on.feeds.delete('registry', id);
     super.erase(id);
   }
@@ -146,6 +163,14 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     return this.resolve(target, options);
   }
 
+  #expect(author: NodeId, id: AgentId, entry: Value): void {
+    const { self, feeds } = this.#on;
+    if (author === self || this.#stopping !== undefined || feeds.head(author, 'registry') === undefined) return;
+    if (this.#remembers(author, id)) return;
+    this.view.apply([this.#claimOf(author, id, entry, { checked: 0, wrong: 0 })]);
+    this.#expected.add(author, id, entry);
+  }
+
   #forget(author: NodeId): void {
     this.view.forget(author);
     this.#premature.forget(author);
@@ -169,7 +194,9 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     const proofs = { checked: 0, wrong: 0 };
     for (const id of ids) {
       if (proofs.checked === proofsPerSlice || proofs.wrong > 0) break;
-      claims.push(this.#claimOf(author, id, entries.get(id), proofs));
+      const [entry, expected] = [entries.get(id), this.#expected.take(author, id)];
+      const record = expected !== undefined && equalValues(expected, entry) && this.view.claimOf(author, id);
+      claims.push(record ? { record } : this.#claimOf(author, id, entry, proofs));
     }
     this.view.apply(claims);
     const rest = ids.slice(claims.length);

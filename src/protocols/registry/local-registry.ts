@@ -18,6 +18,7 @@ import { RegistryView, type ViewChange } from '../../crdt/registry/view.ts';
 import type { AgentHandler, LocalHandlers } from '../messaging/messaging.ts';
 import { type OnError, runBatch } from './batch.ts';
 import { type ExclusiveNames, noNames } from './exclusive-names.ts';
+import type { LateEntries } from './late-entries.ts';
 import type { CustomSchema } from './metadata.ts';
 import { OwnAgents, type OwnRegistration } from './own-agents.ts';
 import type {
@@ -32,7 +33,7 @@ import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
 import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
 import { WatchCursor } from './watch.ts';
-import { type Applied, asCustom, type RecordSink, Writes } from './writes.ts';
+import { type Applied, asCustom, type IdClaim, type RecordSink, Writes } from './writes.ts';
 
 const registerNames: OptionNames<RegisterOptions> = { consistency: true, signal: true, timeoutMs: true };
 const queryNames: OptionNames<QueryOptions> = { limit: true, orderBy: true, scope: true };
@@ -57,7 +58,7 @@ export interface RegistryDependencies<Custom = Record<string, Value>> {
   readonly onListenerError: (error: unknown, type: string) => void;
 }
 
-export interface Hosting {
+export interface Hosting extends Pick<IdClaim, 'mayWait'> {
   readonly metadata: object;
   readonly at: number;
   readonly isStrong: boolean;
@@ -71,6 +72,8 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   readonly #maxAgents: number;
   /** The handlers of this process, for messaging. */
   readonly handlers: LocalHandlers;
+  /** Only in a mesh. */
+  late: LateEntries | undefined;
   readonly #own: OwnAgents<Custom>;
   readonly #writes: Writes<Custom>;
   readonly #strategies: Strategies;
@@ -93,7 +96,10 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     this.names = dependencies.names ?? (() => noNames);
     this.#own = new OwnAgents(onListenerError);
     this.handlers = this.#own;
-    const sink: RecordSink = { write: (record) => this.write(this.#asSeen(record)), erase: (id) => this.erase(id) };
+    const sink: RecordSink = {
+      write: (record, mayWait) => this.write(this.#asSeen(record), mayWait),
+      erase: (id) => this.erase(id),
+    };
     this.#own.onHanging(({ record }) => sink.write(record as AgentRecord<unknown> as AgentRecord));
     this.#writes = new Writes({
       self,
@@ -128,7 +134,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   }
 
   /** Publishes a record of this node. Atomic: if it throws, nothing has changed. */
-  protected write(record: AgentRecord): void {
+  protected write(record: AgentRecord, _mayWait?: boolean): void {
     this.view.apply([{ record }]);
   }
 
@@ -216,10 +222,10 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
    */
   async host(id: AgentId, hosting: Hosting): Promise<Registration<Custom>> {
     this.#assertRunning();
-    const { at, isStrong, signal, metadata, make } = hosting;
+    const { at, isStrong, signal, metadata, make, mayWait } = hosting;
     const apply = async (strong?: StrongClaim): Promise<Applied<Custom>> => {
       const handler = await make(strong?.token);
-      return (await this.#writes.register(id, handler, metadata, () => ({ at, strong })))();
+      return (await this.#writes.register(id, handler, metadata, () => ({ at, strong, mayWait })))();
     };
     if (isStrong) return this.#underGrant(id, { signal }, apply);
     const applied = await apply();

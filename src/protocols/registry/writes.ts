@@ -30,7 +30,7 @@ export type Step<Custom> = () => Applied<Custom>;
 
 /** Publishes the records of this node. Each method is atomic: if it throws, nothing has changed. */
 export interface RecordSink {
-  write(record: AgentRecord): void;
+  write(record: AgentRecord, mayWait?: boolean): void;
   erase(id: AgentId): void;
 }
 
@@ -59,6 +59,8 @@ export interface IdClaim {
   readonly strong?: StrongClaim | undefined;
   /** The timestamp of the claim. Of two claims without a grant, the earlier one wins. Default: now. */
   readonly at?: number;
+  /** Other nodes may hear of it a moment later (`late-entries.ts`). */
+  readonly mayWait?: boolean | undefined;
 }
 
 const nothingToDo = (): undefined => undefined;
@@ -109,7 +111,7 @@ export class Writes<Custom> {
     id: AgentId,
     handler: AgentHandler,
     { fields, schemas }: Accepted<RecordFields>,
-    { strong, at }: IdClaim,
+    { strong, at, mayWait }: IdClaim,
   ): Applied<Custom> {
     const { own, sink, self, maxAgents, owner, onListenerError } = this.#options;
     this.#options.assertRunning();
@@ -136,7 +138,7 @@ export class Writes<Custom> {
     registration.schemas = schemas;
     own.attach(registration); // The handler must exist before the record becomes visible.
     try {
-      sink.write(record);
+      sink.write(record, mayWait);
     } catch (error) {
       own.detach(registration);
       throw error;

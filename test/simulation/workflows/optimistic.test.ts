@@ -104,3 +104,32 @@ it('a cancellation undoes every step that has an undo', async () => {
   expect(await scene.resultOf(await scene.client.start('code'))).toMatchObject({ data: { state: 'cancelled' } });
   expect([[...open], scene.warnings]).toEqual([[], []]);
 });
+
+it('without a quorum, the code goes past 32 steps, and begins nothing that others would see', async () => {
+  await using mesh = await simulateMesh({ nodes: 2, validators: 1 });
+  const [first, host] = mesh.nodes;
+  const begun: string[] = [];
+  const gate = Promise.withResolvers<void>();
+  const seconds: Record<string, (flow: Flow) => Promise<unknown>> = {
+    plain: (flow) => flow.step('plain', () => begun.push('plain')),
+    undo: (flow) => flow.step('undo', () => begun.push('undo'), { undo: () => undefined }),
+    signal: (flow) => flow.step('signal', () => first.workflows.get('hears').signal('go')),
+    start: (flow) => flow.step('start', async () => void (await first.workflows.start('hears'))),
+  };
+  const code = async (flow: Flow, second: string) => {
+    await flow.step('gate', () => gate.promise);
+    for (let n = 0; n < (second === 'plain' ? 50 : 1); n++) await seconds[second]?.(flow);
+  };
+  const hears = await first.workflows.define('hears', (flow) => flow.event('go')).start(undefined, { id: 'hears' });
+  const workflow = host.workflows.define('ahead', code, optimistic);
+  const runs = await Promise.all(Object.keys(seconds).map((second) => workflow.start(second)));
+  await mesh.advance(500);
+  mesh.partition([host], [first]);
+  gate.resolve();
+  await mesh.advance(1_000);
+  expect(begun).toEqual(Array(maxUnstored).fill('plain'));
+  expect(await first.workflows.list({ workflow: 'hears' })).toMatchObject([{ id: 'hears', endedAt: undefined }]);
+  mesh.heal();
+  await Promise.all([...runs, hears].map((run) => run.result()));
+  expect(begun).toHaveLength(51);
+});

@@ -1,0 +1,103 @@
+/**
+ * The records of agents that a message wakes. An envelope costs each node more than the wake does, so the host gathers
+ * these records for a moment. The sender needs its record at once, and gets that with the answer.
+ */
+import { encodeInOrder } from '../../base/encoding/codec.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Feeds } from '../../crdt/feeds/feeds.ts';
+
+/** As long as a busy mesh may delay any change. Milliseconds. */
+const gatherMs = 100;
+/** How long a record counts that its author's feed does not confirm. Milliseconds. */
+const trustMs = 2_000;
+// The feed must not refuse an entry later. So large ones, and those for a feed that is filling up, do not wait.
+export const maxEntryBytes = 16_384;
+const roomFactor = 16;
+
+export interface LateEntries {
+  readonly gathered: GatheredEntries;
+  /** Shows a record that its author has sent ahead of its feed. */
+  expect(author: NodeId, id: AgentId, entry: Value): void;
+}
+
+/** The host's side. */
+export class GatheredEntries {
+  readonly #feeds: Feeds;
+  readonly #clock: Clock;
+  readonly #alarm: Alarm;
+  readonly #entries = new Map<AgentId, Value>();
+  #bytes = 0;
+
+  constructor(feeds: Feeds, clock: Clock) {
+    this.#feeds = feeds;
+    this.#clock = clock;
+    this.#alarm = new Alarm(clock, () => this.publish());
+  }
+
+  get(id: AgentId): Value {
+    return this.#entries.get(id);
+  }
+
+  /** Returns false if the entry cannot wait. */
+  add(id: AgentId, entry: Value): boolean {
+    const feeds = this.#feeds;
+    const { length } = encodeInOrder([id, entry]);
+    const fits = length <= maxEntryBytes && roomFactor * (this.#bytes + length) <= feeds.roomBytes('registry');
+    // Other nodes keep nothing of an author without a feed.
+    if (!fits || feeds.head(feeds.self, 'registry') === undefined) return false;
+    this.#entries.set(id, entry);
+    this.#bytes += length;
+    this.#alarm.setBy(this.#clock.now() + gatherMs);
+    return true;
+  }
+
+  publish(): void {
+    this.#alarm.cancel();
+    this.#bytes = 0;
+    for (const [id, entry] of this.#entries) {
+      this.#entries.delete(id);
+      this.#feeds.set('registry', id, entry);
+    }
+  }
+}
+
+/** The sender's side. */
+export class ExpectedEntries {
+  readonly #clock: Clock;
+  readonly #alarm: Alarm;
+  /** The oldest first. */
+  readonly #entries = new Map<string, { author: NodeId; id: AgentId; entry: Value; until: number }>();
+
+  constructor(clock: Clock, onMissing: (author: NodeId, id: AgentId) => void) {
+    this.#clock = clock;
+    this.#alarm = new Alarm(clock, () => {
+      for (const { author, id, until } of this.#entries.values()) {
+        if (until > clock.now()) return this.#alarm.set(until);
+        this.take(author, id);
+        onMissing(author, id);
+      }
+    });
+  }
+
+  add(author: NodeId, id: AgentId, entry: Value): void {
+    const until = this.#clock.now() + trustMs;
+    this.#entries.set(author + id, { author, id, entry, until });
+    this.#alarm.setBy(until);
+  }
+
+  /** Returns the entry that was expected, if any, and forgets it. */
+  take(author: NodeId, id: AgentId): Value {
+    if (this.#entries.size === 0) return undefined;
+    const key = author + id;
+    const expected = this.#entries.get(key);
+    this.#entries.delete(key);
+    return expected?.entry;
+  }
+
+  stop(): void {
+    this.#alarm.cancel();
+  }
+}
