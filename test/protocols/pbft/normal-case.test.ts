@@ -43,6 +43,14 @@ describe('the normal case, four validators of which one may lie', () => {
     ]);
   });
 
+  it.each([{ view: 0 }, { digest: 'cd'.repeat(32) }])('does not count a commit that differs by %o', (difference) => {
+    const table = new Table({ n: 4, f: 1 });
+    const vote = { type: 'commit', epoch: 0, view: 1, seq: 1, digest: 'ab'.repeat(32) } as const;
+    table.hand(3, 0, { ...vote, ...difference, replica: nodeNumber(0) });
+    for (const from of [1, 2]) table.hand(3, from, { ...vote, replica: nodeNumber(from) });
+    expect(table.states[3]?.log.slots.get(1)).toMatchObject({ commits: { size: 3 }, committed: undefined });
+  });
+
   it('executes in order, whatever order the decisions come in', () => {
     const table = new Table({ n: 4, f: 1 }).open();
     table.hand(0, clientNode, table.request(1, 'a'));
