@@ -1,6 +1,7 @@
 /**
  * Agreed state on disk, with three validators in processes of their own.
- * `npm run bench -- storage [--backlog 1000000] [--transferMB 1000] [--tasks 10000] [--semiSpaceMB 16] [--json]`
+ * `npm run bench -- storage [--backlog 1000000] [--transferMB 1000] [--tasks 10000] [--semiSpaceMB 16]
+ * [--heapGrowthPercent 60] [--json]`
  * A quick run: `--backlog 20000 --transferMB 50 --tasks 2000`.
  */
 import { benchArguments, report } from './harness.ts';
@@ -10,14 +11,15 @@ import { restartFigures, transferFigures } from './storage/recovery.ts';
 import { saveFigures } from './storage/saves.ts';
 import { sqliteFigures } from './storage/sqlite.ts';
 
-const { json, backlog, transferMB, tasks, semiSpaceMB } = benchArguments({
+const { json, backlog, transferMB, tasks, semiSpaceMB, heapGrowthPercent } = benchArguments({
   backlog: 1_000_000,
   transferMB: 1_000,
   tasks: 10_000,
   semiSpaceMB: 0,
+  heapGrowthPercent: 0,
 });
 
-await using group = await Group.start(semiSpaceMB);
+await using group = await Group.start(semiSpaceMB, heapGrowthPercent);
 const parts = {
   saves: () => saveFigures(group),
   backlog: () => backlogFigures(group, backlog, tasks),

@@ -74,6 +74,7 @@ export async function backlogFigures(
     return {
       rssMB: most('rssMB'),
       blockedMs: most('blockedMs'),
+      turnCpuMs: most('turnCpuMs'),
       cpuUs: all.reduce((sum, one) => sum + one.cpuUs, 0) / all.length,
     };
   };
@@ -86,7 +87,7 @@ export async function backlogFigures(
   for (const size of usual)
     Object.assign(figures, { [`validatorRssMBAt${labelOf(size)}`]: null, [`tasksPerSecAt${labelOf(size)}`]: null });
   const pauses = new Pauses();
-  let [waiting, addedIn, added, longestBlockMs] = [0, 0, 0, 0];
+  let [waiting, addedIn, added, longestBlockMs, longestTurnCpuMs] = [0, 0, 0, 0, 0];
   for (const size of [...usual.filter((one) => one < backlog), backlog]) {
     const began = performance.now();
     await add(queue, size + tasks - waiting, pauses);
@@ -101,8 +102,15 @@ export async function backlogFigures(
       ...(await Promise.all(group.founders.map((one) => one.ask('liveMB')))),
     );
     longestBlockMs = Math.max(longestBlockMs, filled.blockedMs, worked.blockedMs);
+    longestTurnCpuMs = Math.max(longestTurnCpuMs, filled.turnCpuMs, worked.turnCpuMs);
     waiting = size;
   }
   assert.equal((await coordination.queues()).find(({ queue: name }) => name === queue.name)?.tasks.ready, backlog);
-  return { ...figures, addPerSec: (added * 1_000) / addedIn, longestPauseMs: pauses.longestMs, longestBlockMs };
+  return {
+    ...figures,
+    addPerSec: (added * 1_000) / addedIn,
+    longestPauseMs: pauses.longestMs,
+    longestBlockMs,
+    longestTurnCpuMs,
+  };
 }

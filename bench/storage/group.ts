@@ -87,10 +87,11 @@ export class Group implements AsyncDisposable {
     this.mesh = mesh;
   }
 
-  /** `semiSpaceMB` limits the young generation of the validators' heaps. 0 leaves that to Node.js. */
-  static async start(semiSpaceMB: number): Promise<Group> {
+  /** The arguments limit the young and the old generation of the validators' heaps. 0 leaves that to Node.js. */
+  static async start(semiSpaceMB: number, heapGrowthPercent = 0): Promise<Group> {
     const folder = mkdtempSync(join(tmpdir(), 'storage-'));
     const flags = ['--expose-gc', ...(semiSpaceMB > 0 ? [`--max-semi-space-size=${semiSpaceMB}`] : [])];
+    if (heapGrowthPercent > 0) flags.push(`--heap-growing-percent=${heapGrowthPercent}`);
     const founders: Validator[] = [];
     for (const name of ['a', 'b', 'c']) founders.push(await Validator.prepare(join(folder, name), flags));
     const newcomer = await Validator.prepare(join(folder, 'd'), flags);

@@ -25,6 +25,16 @@ export function allowUnrefOfChannels(): void {
 /** Whether `node:tls` can do libp2p's handshake. On Deno it fails with "unsupported protocol". */
 export const hasLibp2pTls = (): boolean => process.versions['deno'] === undefined;
 
+/**
+ * Lets the heap grow by 60 % between full collections. By default it may grow fourfold, and a busy validator then
+ * holds 100 MB of dead objects and buffers. This changes the whole process, so only the command line may call it.
+ */
+export function collectGarbageSooner(): void {
+  const { bun, deno } = process.versions;
+  if ((bun ?? deno) !== undefined || process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag))) return;
+  process.getBuiltinModule('node:v8').setFlagsFromString('--heap-growing-percent=60');
+}
+
 /** SQLite's primary result codes. `error` is what a missing table or column gives. */
 export const sqliteResults = {
   error: 1,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { type NodeHealth, unready } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import { collectGarbageSooner } from '../../base/runtimes.ts';
 import { given } from '../../control/operation.ts';
 import type { Shell } from '../../control/shell/terminal.ts';
 import type { CallContext, Logger, Mesh, MeshOptions } from '../../index.ts';
@@ -81,6 +82,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
       if (options.mcp !== undefined) tools = await serveTools(options.mcp, mesh, control);
       await untilAborted(registerAgents(mesh, options, modules), interrupted);
       isLoaded = true;
+      collectGarbageSooner(); // After the loading, because V8 rejects code that was cached under other flags.
       announce(mesh, options, { control: control?.path, web }, { terminal, json });
       await followEvents(mesh, report, interrupted);
     } catch (error) {
