@@ -178,6 +178,26 @@ export async function buildClient(): Promise<string> {
   return outputFiles.map(({ text }) => text).join('');
 }
 
+/**
+ * esbuild makes a chunk for each set of entry points that share a file, and Node.js pays for each chunk and each import
+ * between them. So what runs only beside the code of a mesh imports all of that code, which then stays in one piece.
+ */
+const meshInOnePiece: Plugin = {
+  name: 'mesh-in-one-piece',
+  setup({ onResolve, onLoad }) {
+    const namespace = 'beside-mesh';
+    const inMesh = /^(node|migrate|agents|protocols|p2p|storage)[\\/]|^(admin|testing|conformance)\.ts$/;
+    onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) => {
+      const file = relative(source, resolve(resolveDir, path));
+      return kind !== 'import-statement' && inMesh.test(file) ? { path: file, namespace } : undefined;
+    });
+    onLoad({ filter: /./, namespace }, ({ path }) => ({
+      contents: `import './index.ts'; export * from ${JSON.stringify(`./${path}`)};`,
+      resolveDir: source,
+    }));
+  },
+};
+
 /** Writes the code for Node.js to `folder`. */
 async function buildPrograms(folder: string): Promise<void> {
   const { metafile } = await build({
@@ -195,7 +215,8 @@ async function buildPrograms(folder: string): Promise<void> {
     target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    plugins: [fixedCommit, packagesByName],
+    plugins: [fixedCommit, meshInOnePiece, packagesByName],
+    logOverride: { 'ignored-bare-import': 'silent' }, // Those of `meshInOnePiece` only group the files.
     metafile: true,
     logLevel: 'warning',
   });
@@ -212,6 +233,22 @@ export async function buildPackageIn(folder: string): Promise<void> {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction');
   await buildPrograms(join(folder, 'dist'));
+}
+
+/** Writes the demo's indexer as one file, with its packages. Only a clone runs that: it is not published. */
+export async function buildIndexer(outfile: string): Promise<void> {
+  await build({
+    entryPoints: [join(source, 'cli/demo/indexer.ts')],
+    outfile,
+    bundle: true,
+    format: 'esm',
+    platform: 'node',
+    target: `node${oldestNode}`,
+    external: ['*/s3-store.ts'], // It has no archive, and that SDK is large.
+    banner: { js: `const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);` },
+    plugins: [fixedCommit],
+    logLevel: 'warning',
+  });
 }
 
 /** Builds the dashboard (`--dashboard`), and returns its files by name. */

@@ -7,7 +7,7 @@ import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Access } from '../base/access/access.ts';
 import { currentCommit } from '../base/commit.ts';
-import { QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { pooledRng, realClock } from '../base/runtime/clock.ts';
@@ -201,7 +201,15 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
 ): Promise<Mesh<Custom, Services>> {
   const problem = runtimeProblem();
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
-  const resolved = resolveOptions(options, process.env);
+  let resolved: ResolvedOptions<Custom>;
+  try {
+    resolved = resolveOptions(options, process.env);
+  } catch (error) {
+    // One error names all wrong options, and the parser of addresses comes with the network.
+    if (isQuorateError(error, 'INVALID_OPTIONS') && options?.mode !== undefined)
+      (await import('./site/on-site.ts')).checkAddresses(options, error.data['fields'] as object);
+    throw error;
+  }
   const start = () => startNode(resolved) as Promise<Mesh<Custom, Services>>;
   return resolved.reuse ? reused(resolved as ResolvedOptions<unknown>, start) : start();
 }

@@ -1,5 +1,4 @@
 /** Validates the options of `createMesh` once. Other code assumes valid options, with their defaults. */
-import { multiaddr } from '@multiformats/multiaddr';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { numberFrom, problemOf, problemsIn, unknownIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
@@ -12,14 +11,8 @@ import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
 import { resolveArchive, storageProblems } from './storage-options.ts';
 
-function isMultiaddr(text: string): boolean {
-  // biome-ignore lint/plugin/no-swallowed-errors: the parser throws errors of many classes for invalid text.
-  try {
-    return multiaddr(text).getComponents().length > 0;
-  } catch {
-    return false;
-  }
-}
+export const noMultiaddr =
+  'must be a multiaddr such as /ip4/127.0.0.1/tcp/4700; the command line also takes localhost:4700';
 
 const label = v.pipe(
   v.string('must be a string'),
@@ -30,10 +23,7 @@ const multiaddrText = v.pipe(
   v.string('must be a multiaddr'),
   v.maxLength(256, 'must be at most 256 characters'),
   v.check(hasPossiblePort, 'must have a port of at most 65535'),
-  v.check(
-    isMultiaddr,
-    'must be a multiaddr such as /ip4/127.0.0.1/tcp/4700; the command line also takes localhost:4700',
-  ),
+  v.regex(/^\//, noMultiaddr), // `checkAddresses` parses the rest.
 );
 const addresses = (most: number) =>
   v.pipe(

@@ -2,6 +2,7 @@ import * as v from 'valibot';
 import { describe, expect, it, vi } from 'vitest';
 import { isQuorateError, type QuorateError } from '../../src/base/errors.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
+import { createMesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { resolveOptions } from '../../src/node/resolve-options.ts';
 
@@ -34,8 +35,8 @@ describe('options', () => {
     expect(open.map(([name]) => name)).toEqual(['maxMessageBytes']);
   });
 
-  it('names every wrong field in one error', () => {
-    const wrong = problems({
+  it('names every wrong field in one error', async () => {
+    const options: unknown = {
       mode: 'clustered',
       mesh: 'not a label',
       name: 'n'.repeat(65),
@@ -47,7 +48,8 @@ describe('options', () => {
       metadata: {},
       logger: { warn: 1 },
       bootsrap: [],
-    });
+    };
+    const wrong = await createMesh(options as MeshOptions).catch((error) => error.data.fields);
     expect(Object.keys(wrong).sort()).toEqual(
       [
         'allow.0',
@@ -66,6 +68,15 @@ describe('options', () => {
       ].sort(),
     );
     expect(wrong['bootsrap']).toBe("is not an option of createMesh (Did you mean 'bootstrap'?)");
+  });
+
+  it.each(['listen', 'announce', 'bootstrap'])('refuses an address in %s that only begins like one', async (name) => {
+    await expect(
+      createMesh({ mode: 'cluster', discover: false, [name]: ['/ip4/127.0.0.1/tpc/1'] }),
+    ).rejects.toMatchObject({
+      code: 'INVALID_OPTIONS',
+      data: { fields: { [`${name}.0`]: expect.stringContaining('must be a multiaddr') } },
+    });
   });
 
   it('names the option that was meant, in groups too', () => {

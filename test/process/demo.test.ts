@@ -1,5 +1,5 @@
 /** The main job on a small folder: the answer is right although a process was killed, and nothing is left behind. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -27,7 +27,9 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the main job', () => {
   it('survives the kill of a process with the right answer', async () => {
-    const run = new QuorateProcess(['demo', texts, '--json', '--pace', '20'], runtime);
+    const run = new QuorateProcess(['demo', texts, '--json', '--pace', '20'], runtime, {
+      NODE_COMPILE_CACHE: undefined,
+    });
     const { code, out, err } = await run.ended;
     expect({ code, err }).toEqual({ code: exitCodes.ok, err: '' });
     const summary = JSON.parse(out) as DemoSummary;
@@ -39,6 +41,9 @@ describe('the main job', () => {
     expect(summary.searches.length).toBeGreaterThanOrEqual(2);
     expect(summary.searches.every(({ verified, files }) => verified && files > 0)).toBe(true);
     expect(summary.calls).toBeGreaterThanOrEqual(summary.batches + summary.reindexedBatches);
+    // The indexers have made no compile cache of their own inside their parent's.
+    const cached = readdirSync(join(runtime, 'compile-cache'), { recursive: true, withFileTypes: true });
+    expect(cached.filter((entry) => entry.isDirectory())).toHaveLength(1);
     // From sources, a program that has built the page ends a moment later.
     await expect.poll(() => run.groupRuns).toBe(false);
   });

@@ -23,9 +23,11 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
+const loadedUrls = (): string[] => JSON.parse(readFileSync(join(folder, 'loaded.json'), 'utf8'));
+
 async function packagesOf(...args: string[]): Promise<string[]> {
   await promisify(execFile)(process.execPath, ['--require', './recorder.cjs', ...args], { cwd: folder, env });
-  const urls: string[] = JSON.parse(readFileSync(join(folder, 'loaded.json'), 'utf8'));
+  const urls = loadedUrls();
   return [...new Set(urls.flatMap((url) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(url)?.[1] ?? []))].sort();
 }
 
@@ -44,6 +46,9 @@ it('a mesh of one process loads no libp2p, and nothing of other features that it
     await mesh.stop();`;
   const packages = await packagesOf(...program('index', body));
   expect(packages).toContain('valibot');
+  expect(packages).not.toContain('@multiformats/multiaddr');
+  // Each file costs about a millisecond at every start.
+  expect(loadedUrls().filter((url) => url.startsWith('file:')).length).toBeLessThan(60);
   expect(packages.filter((name) => onlyOnDemand.test(name))).toEqual([]);
 });
 
@@ -79,6 +84,19 @@ it('commands that only ask a node load three packages', async () => {
   const status = () => packagesOf(cli, 'status').catch((error) => (node.exitCode === null ? undefined : error));
   await expect.poll(status, { interval: 500 }).toBeDefined();
   for (const command of ['status', 'agents']) expect(await packagesOf(cli, command)).toEqual(few);
+});
+
+it('`quorate up` changes a flag of V8, and the start of its mesh does not', async () => {
+  // The tag is a hash of the flags.
+  const module = `import { cachedDataVersionTag as tag } from 'node:v8';
+    const first = tag();
+    export default () => {
+      console.error(tag() === first);
+      setImmediate(() => (console.error(tag() === first), process.exit()));
+    };`;
+  writeFileSync(join(folder, 'flags.js'), module);
+  const args = [cli, 'up', '--listen', '127.0.0.1:0', '--no-control', '--load', 'flags.js'];
+  expect((await promisify(execFile)(process.execPath, args, { cwd: folder, env })).stderr).toBe('true\nfalse\n');
 });
 
 it('the build refuses a package that users would not have', async () => {

@@ -14,6 +14,7 @@ import { type SiteServer, serveSites } from '../../integrations/web/sites.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { kind, library } from './contract.ts';
 import { type Batch, type Corpus, cutIntoBatches, readCorpus } from './corpus.ts';
+import { type IndexerProgram, withIndexerProgram } from './indexer-program.ts';
 import { IndexJob, type SearchResult } from './job.ts';
 import { type IndexerProcess, IndexerProcesses } from './processes.ts';
 import type { CheckedSearch, DemoSummary, KillSummary } from './summary.ts';
@@ -42,7 +43,7 @@ export interface FinishedDemo {
 }
 
 const zones = ['east', 'west'];
-const quietMs = 1_500;
+const quietMs = 700;
 const stopLimitMs = 20_000;
 
 /** Runs the demo. Resolves when it has finished, even if the result is wrong. Rejects if the deadline passes. */
@@ -157,15 +158,17 @@ class Demo {
     const { indexers, paceMs } = this.#options;
     this.#view.event(`${indexers} more processes start, and join this one`);
     let joined = 0;
-    const start = async (_: unknown, i: number): Promise<IndexerProcess> => {
+    const start = async (program: IndexerProgram, i: number): Promise<IndexerProcess> => {
       const zone = zones[i % zones.length] as string;
       const settings = { mesh: name, zone, name: `process-${i + 1}`, bootstrap, paceMs };
-      const indexer = await this.#processes.start(settings, this.#signal);
+      const indexer = await this.#processes.start(program, settings, this.#signal);
       joined += 1;
       this.#view.progress(joined);
       return indexer;
     };
-    this.#indexers = await Promise.all(Array.from({ length: indexers }, start));
+    this.#indexers = await withIndexerProgram((program) =>
+      Promise.all(Array.from({ length: indexers }, (_, i) => start(program, i))),
+    );
     this.#view.event(`all ${joined} have joined; the mesh starts ${joined} agents in them`);
     return mesh;
   }

@@ -1,9 +1,8 @@
 /** Starts, kills and cleans up the indexer processes. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { flushCompileCache, getCompileCacheDir } from 'node:module';
-import { extname, join } from 'node:path';
 import type { IndexerReady, IndexerSettings } from './contract.ts';
+import type { IndexerProgram } from './indexer-program.ts';
 
 export interface IndexerProcess {
   readonly pid: number;
@@ -13,8 +12,6 @@ export interface IndexerProcess {
   kill(): void;
 }
 
-/** Has the same extension as this file: `.ts` in a clone, `.js` in the package. */
-const program = join(import.meta.dirname, `indexer${extname(import.meta.filename)}`);
 const stopTimeoutMs = 5_000;
 
 export class IndexerProcesses {
@@ -30,14 +27,12 @@ export class IndexerProcesses {
   }
 
   /** Resolves when the process is in the mesh and can host agents. Rejects when it ends before that. */
-  async start(settings: IndexerSettings, signal: AbortSignal): Promise<IndexerProcess> {
+  async start(program: IndexerProgram, settings: IndexerSettings, signal: AbortSignal): Promise<IndexerProcess> {
+    signal.throwIfAborted();
     // fork uses process.execPath: the same Node.js as this process, whatever `node` is on the path.
-    // Sharing the compile cache with the children halves their startup time.
-    flushCompileCache();
-    const cache = getCompileCacheDir();
-    const child = fork(program, [JSON.stringify(settings)], {
+    const child = fork(program.file, [JSON.stringify(settings)], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-      env: { ...process.env, ...(cache === undefined ? {} : { NODE_COMPILE_CACHE: cache }) },
+      env: { ...process.env, ...program.env },
     });
     this.#children.add(child);
     child.once('exit', () => this.#children.delete(child));

@@ -4,6 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { given } from '../../control/operation.ts';
 import { invocation, isLoopback } from '../../control/shell/join-line.ts';
 import { readNetworkKey } from '../../control/shell/network-key.ts';
+import { checkAddresses } from '../../node/check-addresses.ts';
 import { resolveOptions } from '../../node/resolve-options.ts';
 
 export interface JoinSettings {
@@ -23,7 +24,7 @@ export function joiningAfter(before: JoinSettings, told: JoinSettings): JoinSett
   const { listen, bootstrap } = (told.listen ?? told.bootstrap) ? told : before;
   const addresses = given({ listen, bootstrap });
   const networkKey = networkKeyFile && readNetworkKey(networkKeyFile);
-  resolveOptions({ mode: 'cluster', ...addresses, ...given({ networkKey }) });
+  checkAddresses(resolveOptions({ mode: 'cluster', ...addresses, ...given({ networkKey }) }));
   if (networkKey === undefined && !Object.values(addresses).flat().every(isLoopback)) {
     throw new QuorateError(
       'INVALID_ARGUMENT',

@@ -15,6 +15,7 @@ import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryptio
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { siteIn, stateDirectory } from '../../storage/state-directory.ts';
 import { assemble } from '../assemble.ts';
+import { checkAddresses } from '../check-addresses.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { groupMemory } from '../files/validator-files.ts';
@@ -42,6 +43,7 @@ export async function assembleOnSite<Custom>(
   startNode: (options: ResolvedOptions) => Promise<SecondNode>,
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
+  checkAddresses(options);
   const keys = readEncryptionKeys(options.encryptionKey);
   // A wrong key is refused before the site or a lock is written.
   if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
@@ -256,3 +258,5 @@ function secondNodeOptions<Custom>(
     telemetry: false,
   };
 }
+
+export { checkAddresses };

@@ -1,8 +1,10 @@
 /** Builds a member that runs in a page. Each page of an origin has its own identity, which survives a reload. */
+
 import { wrongOptions } from '../../../base/checks/arguments.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { hostName } from '../../../base/identity/node-name.ts';
 import { assemble } from '../../../node/assemble.ts';
+import { checkAddresses } from '../../../node/check-addresses.ts';
 import { ClusterPlatform } from '../../../node/modes/cluster.ts';
 import type { ResolvedOptions } from '../../../node/options.ts';
 import type { Assembly, MeshParts } from '../../../node/parts.ts';
@@ -15,6 +17,7 @@ const defaultListen = '/ip4/127.0.0.1/tcp/0';
 
 export async function assembleOnSite<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
+  checkAddresses(options);
   checkOptions(options);
   const dataDir = options.dataDir ?? (options.discover && canLock() ? await freeDirectory(assembly) : undefined);
   const isDataDirLocked = options.dataDir === undefined;
@@ -62,3 +65,5 @@ async function freeDirectory<Custom>({ options, lifecycle }: Assembly<Custom>): 
     }
   }
 }
+
+export { checkAddresses };
