@@ -166,6 +166,16 @@ async def test_steps_are_retried_typed_and_undone(mesh, name):
     assert undone == [Total(7)]
 
 
+async def test_optimistic_steps(mesh, name):
+    @mesh.workflow(name, optimistic=True)
+    async def code(flow):
+        ones = [await flow.step("one", lambda: 1) for _ in range(40)]
+        return sum(ones) + sum(await asyncio.gather(flow.step("two", lambda: 2), flow.step("three", lambda: 3)))
+
+    async with mesh.serving():
+        assert await result(mesh, await start(mesh, name)) == 45
+
+
 async def test_waits_and_children(mesh, name):
     @mesh.workflow(f"{name}-child")
     async def child(flow, count: int):

@@ -39,6 +39,11 @@ export class OpenCalls {
     return this.#calls.has(number);
   }
 
+  /** Whether no other call is open, in the code or in the journal. */
+  isOnly(number: number): boolean {
+    return this.size === 1 && this.has(number) && this.ahead.size === 0;
+  }
+
   /** Gives the call the next number. */
   add(call: Call): void {
     this.ahead.delete(this.made);

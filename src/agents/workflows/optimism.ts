@@ -9,7 +9,6 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { optimisticFormat } from '../../protocols/coordination/machine/formats.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import type { Entry, Written } from './journal/commands.ts';
-import { isOutcome, type OpenCalls } from './open-calls.ts';
 
 /** The most results that the code has received, and that a crash can lose. */
 export const maxUnstored = 32;
@@ -19,7 +18,7 @@ export type EarlyOutcome = Outcome & { readonly at: number };
 
 interface OptimismParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
-  readonly calls: OpenCalls;
+  readonly calls: { isOnly(call: number): boolean };
   /** Returns the agreed time at which a step ends now. */
   readonly now: () => number;
   readonly deliver: (outcome: EarlyOutcome) => void;
@@ -54,9 +53,8 @@ export class Optimism {
   /** Delivers the outcome of a step, if that is safe. Returns the entry to write. */
   offer(outcome: Outcome): Outcome {
     const { calls, now, deliver } = this.#parts;
-    const isNext = calls.size === 1 && calls.has(outcome.call) && calls.ahead.size === 0;
     const fits = this.#unstored.size < maxUnstored && (outcome.value?.length ?? 0) <= maxValueBytes;
-    if (this.#cautious-- > 0 || outcome.kind !== 'done' || !isNext || !fits) return outcome;
+    if (this.#cautious-- > 0 || outcome.kind !== 'done' || !calls.isOnly(outcome.call) || !fits) return outcome;
     const early = { ...outcome, at: now() };
     this.#unstored.add(outcome.call);
     this.#stored ??= Promise.withResolvers();
@@ -65,7 +63,7 @@ export class Optimism {
   }
 
   onEntry(entry: Entry): void {
-    if (!isOutcome(entry) || !this.#unstored.delete(entry.call ?? -1) || this.#unstored.size > 0) return;
+    if (entry.kind !== 'done' || !this.#unstored.delete(entry.call ?? -1) || this.#unstored.size > 0) return;
     this.#stored?.resolve(true);
     this.#stored = undefined;
   }
