@@ -67,6 +67,8 @@ export class DetectorDriver {
   #malformed = 0;
   #isRunning = false;
   #isStepping = false;
+  /** The timer fires by this time however many frames arrive, because its lateness measures this node's health. */
+  #tickBy: number | undefined;
   #wake: { readonly timer: Timer; readonly at: number } | undefined;
 
   /** Construct it before the network starts. */
@@ -215,13 +217,16 @@ export class DetectorDriver {
 
   #armWake(): void {
     const { clock, onWake } = this.#host;
-    const at = this.detector.nextWakeAt();
-    // A timer that fires too early costs one idle call; moving it with each frame would cost more.
-    if (this.#wake !== undefined && this.#wake.at <= at) return;
+    const now = clock.now();
+    this.#tickBy ??= now + this.detector.timings.tickMs;
+    const at = Math.min(this.detector.nextWakeAt(), this.#tickBy);
+    // Unless it is overdue, the timer also moves to a later time, so that an answered probe does not wake the process.
+    if (this.#wake !== undefined && (this.#wake.at === at || this.#wake.at <= now)) return;
     this.#wake?.timer.cancel();
     // Never zero: a timer that fires a rounding error too early must not turn into a busy loop.
-    const timer = clock.after(Math.max(1, at - clock.now()), () => {
+    const timer = clock.after(Math.max(1, at - now), () => {
       this.#wake = undefined;
+      this.#tickBy = undefined;
       onWake();
       this.step({ type: 'tick', lateMs: Math.max(0, clock.now() - at) });
     });

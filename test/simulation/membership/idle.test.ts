@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { FailureDetector } from '../../../src/p2p/detector/detector.ts';
 import { MembersWorld } from './members-world.ts';
 
-test('the detector of an idle node sends five frames a second, and its timer fires no more often', async () => {
+test('the detector of an idle node sends five frames a second, and the timeouts of answered probes do not wake it', async () => {
   const mesh = new MembersWorld({ seed: 1 });
   const nodes = await mesh.formed(20);
   await mesh.world.run(20_000);
@@ -14,7 +14,7 @@ test('the detector of an idle node sends five frames a second, and its timer fir
   step.mockRestore();
   const perNodeAndSecond = 1 / nodes.length / 20;
   expect((sent() - before) * perNodeAndSecond).toBeCloseTo(5, 0);
-  expect(ticks * perNodeAndSecond).toBeLessThanOrEqual(5);
+  expect(ticks * perNodeAndSecond).toBeLessThanOrEqual(3.6);
   await mesh.stop();
   expect(mesh.errors).toEqual([]);
 });
