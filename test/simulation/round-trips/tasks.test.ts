@@ -31,18 +31,18 @@ test.each([
 });
 
 test.each([
-  { concurrency: 1, backlog: 20, exchanges: 21 },
-  { concurrency: 64, backlog: 640, exchanges: 22 },
-])('$backlog tasks, $concurrency at a time', async ({ concurrency, backlog, exchanges }) => {
+  { concurrency: 1, backlog: 20, exchanges: 21, commits: 21 },
+  { concurrency: 64, backlog: 640, exchanges: 22, commits: 11 },
+])('$backlog tasks, $concurrency at a time', async ({ concurrency, backlog, exchanges, commits }) => {
   await using mesh = await simulateMesh({ nodes: 2, validators: 1, latency: 1 });
   const { coordination } = mesh.nodes[1];
   const tasks = coordination.tasks<number, undefined>('jobs');
   await tasks.take({ timeoutMs: 3_000 }); // A node's first wait asks for the format.
   await tasks.add(Array.from({ length: backlog }, (_, input) => ({ input })));
-  const { commands, queries } = await count(() => {
+  const { frames: _, ...counts } = await count(() => {
     void tasks.work(() => undefined, { concurrency });
     return mesh.advance(200);
   });
-  expect([commands, queries]).toEqual([{ 'tasks.exchange': exchanges }, {}]);
+  expect(counts).toEqual({ commands: { 'tasks.exchange': exchanges }, queries: {}, commits, syncs: commits });
   expect((await coordination.queues())[0]?.tasks.done).toBe(backlog);
 });

@@ -2,7 +2,7 @@
  * The slots of one call of `work`, and the commands that fill them.
  *
  * While the queue has tasks, an exchange reports the results that are there and takes tasks for their slots and for free
- * ones. It serves at most half of the slots, so the worker works on one half while the validators order the other. When
+ * ones. It serves at most half of the slots, so results that come later need not wait for its answer. When
  * an exchange comes back short, one slot goes to the queue's wait list, so that other workers get their turn. An exchange
  * that finds nothing joins it at once. From the task that it gets, the number of slots in use doubles with each answer.
  */
@@ -21,8 +21,6 @@ import type { TakeOptions } from './tasks.ts';
 
 /** How many bytes of results go with one exchange. Its criteria may need half of a command. */
 const maxReportBytes = 24 * 1024;
-/** Working off this many tasks takes a validator longer than the shortest timer. */
-const leastStaggered = 16;
 /** How long a lost task keeps its slot if its work goes on, in milliseconds. As in `hasLeft`. */
 const abortGraceMs = 5_000;
 
@@ -53,8 +51,6 @@ export class WorkerPool<Input, Result> implements Slots {
   #exchanges = 0;
   /** Whether a slot is in the wait list, or an exchange may put one there. */
   #isWaiting = false;
-  /** Set while a second exchange waits for a later turn of the event loop. */
-  #stagger: Timer | undefined;
   /** For how many more free slots the queue is likely to have tasks. */
   #credit: number;
   /** Makes `run` look at the slots again. */
@@ -82,7 +78,6 @@ export class WorkerPool<Input, Result> implements Slots {
       await turns.wait();
     }
     this.#over.removeEventListener('abort', stir);
-    this.#stagger?.cancel();
     this.#parts.tools.sessions.closeIdle();
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
@@ -116,7 +111,7 @@ export class WorkerPool<Input, Result> implements Slots {
   #fill(): void {
     const { concurrency } = this.#parts;
     const most = Math.min(Math.ceil(concurrency / 2), maxExchanged);
-    for (let sent = 0; ; ) {
+    for (;;) {
       const free = concurrency - this.#busy.size - this.#asked;
       const hasReports = this.#reports.length > 0;
       if (!hasReports && free > 0 && !this.#isWaiting && (free === 1 || this.#credit + this.#exchanges === 0)) {
@@ -124,22 +119,8 @@ export class WorkerPool<Input, Result> implements Slots {
         continue;
       }
       if (this.#exchanges * most >= concurrency || !(hasReports || Math.min(free, this.#credit) > 0)) return;
-      if (this.#exchanges === 1 && this.#staggers(sent)) return;
-      const batch = this.#batch(most, free);
-      sent = batch.count;
-      void this.#take(batch);
+      void this.#take(this.#batch(most, free));
     }
-  }
-
-  /** Commands of one turn are ordered and answered together. Worker and validators would then be idle in turn. */
-  #staggers(justSent: number): boolean {
-    if (justSent >= leastStaggered) {
-      this.#stagger ??= this.#parts.tools.clock.after(0, () => {
-        this.#stagger = undefined;
-        this.#stir?.();
-      });
-    }
-    return this.#stagger !== undefined;
   }
 
   #batch(most: number, free: number): Batch {

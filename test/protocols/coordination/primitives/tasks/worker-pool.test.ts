@@ -44,21 +44,11 @@ it.each([
   const working = queue.work(() => 'done', { concurrency, signal: over.signal });
   await settle();
   expect(await states()).toEqual({ done: count });
-  // The first tasks are only taken. At the end, the worker joins the wait list and changes to an exchange.
-  expect(commits.mock.calls.length).toBe(commands + 1 + 2);
+  // Each half begins by only taking. At the end, the worker joins the wait list and changes to an exchange.
+  expect(commits.mock.calls.length).toBe(commands + Math.min(concurrency, 2) + 2);
   expect(timers.mock.calls.length).toBeLessThan(5);
   over.abort();
   await working;
-});
-
-it('sends the exchanges for its two halves in different turns', async () => {
-  const { queue, shared, submit, sent } = await rig(200);
-  submit.mockReturnValue(new Promise(() => undefined));
-  void queue.work(() => 'done', { concurrency: 64 });
-  await settle();
-  expect(sent().map(({ count }) => count)).toEqual([32]);
-  await shared.clock.advance(1);
-  expect(sent().map(({ count }) => count)).toEqual([32, 32]);
 });
 
 it('has one slot in the wait list, and uses all when there is enough to do', async () => {
