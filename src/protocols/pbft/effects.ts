@@ -39,7 +39,7 @@ export type Input =
   | ({ readonly type: 'stored' } & Referenced)
   /** The answer to `fetch`. It is not complete if the peers have moved on, or do not answer. */
   | ({ readonly type: 'fetched'; readonly isComplete: boolean } & Referenced)
-  /** While the driver cannot write as fast as the state changes, the replica votes but executes nothing. */
+  /** While the driver waits for its store or lets the event loop run, the replica votes but executes nothing. */
   | { readonly type: 'congestion'; readonly isCongested: boolean };
 
 /** The part of a checkpoint's state that the driver keeps. */

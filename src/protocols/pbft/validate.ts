@@ -6,8 +6,9 @@
  * `inspect` checks everything except the signatures, which it returns as claims. So a driver can verify them on another
  * thread, in bulk, or from a cache.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Decoded, decodeMessage, foundingDigest, headDigest } from './encoding.ts';
+import { type Decoded, foundingDigest, headDigest } from './encoding.ts';
 import { type Group, type GroupParameters, isValidator, preparesNeededBy, primaryOf, quorumOf } from './group.ts';
 import {
   bodyBytes,
@@ -25,6 +26,7 @@ import {
   type Request,
   type ViewChange,
 } from './messages.ts';
+import { openPacket, type Packet } from './packets.ts';
 import { resilienceProblem } from './quorum.ts';
 import { planNewView } from './re-proposals.ts';
 
@@ -69,8 +71,8 @@ type Inspected =
   | { readonly ok: false; readonly verdict: Verdict };
 
 /** Checks everything except the signatures. The message is valid only once every claim has been verified. */
-export function inspect(bytes: Uint8Array, from: NodeId, context: ValidationContext): Inspected {
-  const decoded = decodeMessage(bytes, context.parameters);
+export function inspect(packet: Packet, from: NodeId, context: ValidationContext): Inspected {
+  const decoded = openPacket(packet, context.parameters);
   if (typeof decoded === 'string') return { ok: false, verdict: decoded };
   const claims: SignatureClaim[] = [];
   const verdict = check(decoded, from, context, claims);

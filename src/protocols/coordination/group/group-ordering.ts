@@ -67,7 +67,7 @@ export class GroupOrdering implements Ordering {
       ensureConnected,
       onMisbehaviour,
       isValidator: (peer) => this.#isValidator(peer),
-      onMessage: (from, bytes, number) => routeMessage(this.#recipients(), from, bytes, number),
+      onMessage: (from, packet) => routeMessage(this.#recipients(), from, packet),
       onFrame: (from, frame) => routeFrame(this.#recipients(), from, frame),
       onLink: (peer, isOpen) => {
         if (!isOpen) this.validator?.replica.suspect(peer);

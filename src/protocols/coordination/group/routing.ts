@@ -1,7 +1,9 @@
 /** Hands what arrives from a peer to the part of this node that it is for: the finder, the client or the validator. */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
+import { encodeMessage } from '../../pbft/encoding.ts';
 import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
+import { numberOf, openPacket, type Packet } from '../../pbft/packets.ts';
 import type { GroupFinder } from './finder.ts';
 import type { GroupFrame } from './frames.ts';
 import type { GroupSession } from './session.ts';
@@ -28,7 +30,8 @@ const forClients: ReadonlySet<number> = new Set([
 /** The frames that validators send to clients. */
 const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
 
-export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, number: number): void {
+export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void {
+  const number = numberOf(packet);
   const { traffic, finder, group, session, validator, learner } = to;
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
   const theirs = finder.announcements.groupOf(from);
@@ -40,12 +43,12 @@ export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, nu
     traffic.count('agreement: this group gives way to another');
     return;
   }
-  if (forClients.has(number)) session?.client.receive(from, bytes);
+  if (forClients.has(number)) session?.client.receive(from, packet);
   if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
   if (validator !== undefined && number === messageNumbers.request) {
-    validator.flow.admit(bytes, (request) => validator.replica.receive(from, request));
-  } else (validator ?? learner)?.replica.receive(from, bytes);
-  if (validator === undefined && number === messageNumbers.status) onStatus(to, from, bytes);
+    validator.flow.admit(packet, (request) => validator.replica.receive(from, request));
+  } else (validator ?? learner)?.replica.receive(from, packet);
+  if (validator === undefined && number === messageNumbers.status) onStatus(to, from, packet);
 }
 
 export function routeFrame({ finder, session, validator }: Recipients, from: NodeId, frame: GroupFrame): void {
@@ -56,10 +59,10 @@ export function routeFrame({ finder, session, validator }: Recipients, from: Nod
 }
 
 /** Requests the succession from a validator of a later epoch, which may have just added this node as a validator. */
-function onStatus({ traffic, finder: { definition }, session }: Recipients, from: NodeId, bytes: Uint8Array): void {
+function onStatus({ traffic, finder: { definition }, session }: Recipients, from: NodeId, packet: Packet): void {
   const group = session?.client.group;
   if (definition === undefined || group === undefined) return;
-  const decoded = decodeMessage(bytes, definition.parameters);
+  const decoded = openPacket(packet, definition.parameters);
   if (typeof decoded === 'string' || decoded.message.type !== 'status') return;
   if (decoded.message.epoch <= group.epoch) return;
   traffic.send(from, encodeMessage(emptyStatus(group.epoch)));

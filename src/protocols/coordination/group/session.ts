@@ -57,7 +57,7 @@ export class GroupSession {
       nameOf,
       ownFailure,
       group: founders,
-      send: (to, bytes) => traffic.send(to, bytes),
+      send: (to, packet) => traffic.send(to, packet),
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
       ...(defer === undefined ? {} : { defer }),

@@ -14,6 +14,7 @@ import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import type { Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
+import { isEncoded, type Packet } from '../../pbft/packets.ts';
 import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import type { GroupValues } from '../values/group-values.ts';
@@ -82,7 +83,7 @@ export interface TrafficParts {
   readonly defer: ((run: () => void) => void) | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   readonly isValidator: (peer: NodeId) => boolean;
-  readonly onMessage: (from: NodeId, bytes: Uint8Array, number: number) => void;
+  readonly onMessage: (from: NodeId, packet: Packet) => void;
   readonly onFrame: (from: NodeId, frame: GroupFrame) => void;
   /** A channel for messages was opened, or could not be. */
   readonly onLink: (peer: NodeId, isOpen: boolean) => void;
@@ -141,9 +142,15 @@ export class GroupTraffic {
     });
   }
 
-  send(to: NodeId, bytes: Uint8Array): void {
-    if (answers.has(bytes[0] ?? 0)) this.#chargeAnswer(to, bytes);
-    this.#messages.send(to, bytes);
+  send(to: NodeId, packet: Packet): void {
+    if (!isEncoded(packet)) {
+      queueMicrotask(() => {
+        if (!this.#isStopped) this.#parts.onMessage(to, packet);
+      });
+      return;
+    }
+    if (answers.has(packet[0] ?? 0)) this.#chargeAnswer(to, packet);
+    this.#messages.send(to, packet);
   }
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
@@ -201,7 +208,7 @@ export class GroupTraffic {
     else this.#passMessage(from, bytes);
   }
 
-  readonly #passMessage = (from: NodeId, bytes: Uint8Array): void => this.#parts.onMessage(from, bytes, bytes[0] ?? 0);
+  readonly #passMessage = (from: NodeId, bytes: Uint8Array): void => this.#parts.onMessage(from, bytes);
 
   readonly #passFrame = (from: NodeId, bytes: Uint8Array): void => {
     const frame = decodeGroupFrame(bytes);

@@ -15,6 +15,7 @@ import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
+import { numberOf } from '../../pbft/packets.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
 import type { ValidatorArchive } from '../archive/archive.ts';
 import { statementBytes } from '../certificates/certificate.ts';
@@ -112,11 +113,11 @@ export class Validator {
       clock,
       verifier,
       onFailed,
-      send: (to, bytes) => {
+      send: (to, packet) => {
         const isWithheld =
-          decisions.has(bytes[0]) && wouldDiverge?.(to, parts.machine) === true && isValidator(this.group, to);
+          decisions.has(numberOf(packet)) && wouldDiverge?.(to, parts.machine) === true && isValidator(this.group, to);
         if (isWithheld) traffic.count('agreement: withheld from a validator that must be upgraded');
-        else traffic.send(to, bytes);
+        else traffic.send(to, packet);
       },
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onEvent: (event) => this.#onEvent(event),

@@ -11,9 +11,9 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { stepClient } from '../client.ts';
 import type { ClientInput, CommandOutcome } from '../client-contract.ts';
 import { type ClientState, createClient } from '../client-state.ts';
-import { encodeMessage } from '../encoding.ts';
 import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
-import type { CatchUp, Message } from '../messages.ts';
+import type { CatchUp } from '../messages.ts';
+import { type Packet, type SendPacket, sendPackets } from '../packets.ts';
 import { type Accepted, inspect, type SignatureClaim, type ValidationContext, type Verdict } from '../validate.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import { WakeBatches } from './wake-batches.ts';
@@ -31,7 +31,7 @@ export interface ClientDriverParts {
   readonly nameOf: NameOf;
   /** Returns why the validator of this process does not answer, if that is known. */
   readonly ownFailure?: () => QuorateError | undefined;
-  readonly send: (to: NodeId, bytes: Uint8Array) => void;
+  readonly send: SendPacket;
   readonly onRefused: (from: NodeId, verdict: Verdict) => void;
   /** Called when the validators change. `proof` proves the change to clients that knew the previous group. */
   readonly onGroup: (group: Group, proof: CatchUp) => void;
@@ -147,9 +147,9 @@ export class ClientDriver {
   }
 
   /** Handles a peer's message to this client. Never throws. */
-  receive(from: NodeId, bytes: Uint8Array): void {
+  receive(from: NodeId, packet: Packet): void {
     if (this.#stopped) return;
-    const inspected = inspect(bytes, from, this.#state.context);
+    const inspected = inspect(packet, from, this.#state.context);
     if (!inspected.ok) {
       this.#parts.onRefused(from, inspected.verdict);
       return;
@@ -248,10 +248,10 @@ export class ClientDriver {
 
   #feed(input: ClientInput): void {
     if (this.#stopped) return;
-    const { clock } = this.#parts;
+    const { clock, self, send } = this.#parts;
     const now = { monotonicMs: clock.now(), wallMs: clock.wallNow() };
     for (const effect of stepClient(this.#state, input, now)) {
-      if (effect.type === 'send') this.#send(effect.to, effect.message);
+      if (effect.type === 'send') sendPackets(self, effect.to, effect.message, send);
       else if (effect.type === 'wake') this.#alarm.set(effect.atMs);
       else this.#wakeBatches.add(() => this.#settle(effect.id, effect.outcome));
     }
@@ -269,11 +269,6 @@ export class ClientDriver {
     } catch (error) {
       waiting.reject(error);
     }
-  }
-
-  #send(to: readonly NodeId[], message: Message): void {
-    const bytes = encodeMessage(message);
-    for (const peer of to) this.#parts.send(peer, bytes);
   }
 }
 

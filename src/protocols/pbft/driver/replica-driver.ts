@@ -11,9 +11,9 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { Effect, Input, ReplicaEvent } from '../effects.ts';
-import { encodeMessage } from '../encoding.ts';
 import { isValidator, primaryOf } from '../group.ts';
 import type { Message } from '../messages.ts';
+import { bytesOf, type Packet, type SendPacket, sendPackets } from '../packets.ts';
 import { restore } from '../recovery.ts';
 import { step } from '../replica.ts';
 import { executedBy, type ReplicaSetup, type ReplicaState } from '../state.ts';
@@ -33,7 +33,7 @@ export interface ReplicaDriverParts {
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
   /** Sends with best effort. Peers request lost messages again. */
-  readonly send: (to: NodeId, bytes: Uint8Array) => void;
+  readonly send: SendPacket;
   /** Called for each event, once the records before it are on disk. */
   readonly onEvent: (event: ReplicaEvent) => void;
   readonly onRefused: (from: NodeId, verdict: Verdict | 'overloaded' | 'foreign-request') => void;
@@ -62,6 +62,10 @@ const maxWaiting = 256;
 const maxWaitingBytes = 32 << 20;
 /** The commands before a stable checkpoint leave the disk after this time. */
 const compactMs = 60_000;
+/** The core bounds one input, but after a restart one read of a socket brings the votes for a hundred batches. */
+const turnMs = 25;
+
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 type Outward = Extract<Effect, { type: 'send' | 'event' }>;
 
@@ -94,6 +98,7 @@ export class ReplicaDriver {
   /** Messages queued behind a verification in the pool, by peer, so that each peer's messages stay in order. */
   readonly #waiting = new Map<NodeId, WaitingMessages>();
   #handling = false;
+  #executingMs = 0;
   readonly #inputs: Input[] = [];
   #fetch: AbortController | undefined;
 
@@ -138,12 +143,15 @@ export class ReplicaDriver {
   }
 
   /** Handles a message from an authenticated peer. Never throws. */
-  receive(from: NodeId, bytes: Uint8Array): void {
+  receive(from: NodeId, packet: Packet): void {
     if (!this.#running) return;
     const queue = this.#waiting.get(from);
     if (queue === undefined) {
-      this.#admit(from, bytes);
-    } else if (queue.messages.length < maxWaiting && queue.bytes + bytes.length <= maxWaitingBytes) {
+      this.#admit(from, packet);
+      return;
+    }
+    const bytes = bytesOf(packet);
+    if (queue.messages.length < maxWaiting && queue.bytes + bytes.length <= maxWaitingBytes) {
       queue.messages.push(bytes);
       queue.bytes += bytes.length;
     } else {
@@ -198,8 +206,8 @@ export class ReplicaDriver {
     };
   }
 
-  #admit(from: NodeId, bytes: Uint8Array): void {
-    const inspected = inspect(bytes, from, this.#state.context);
+  #admit(from: NodeId, packet: Packet): void {
+    const inspected = inspect(packet, from, this.#state.context);
     if (!inspected.ok) {
       this.#parts.onRefused(from, inspected.verdict);
       return;
@@ -249,7 +257,7 @@ export class ReplicaDriver {
         const executed = executedBy(this.#state);
         for (const effect of step(this.#state, next, now)) this.#carryOut(effect);
         if (this.#state.fetching === undefined) this.#endFetch();
-        if (executedBy(this.#state) > executed) this.#relieve();
+        if (executedBy(this.#state) > executed) this.#relieve(clock.now() - now.monotonicMs);
       }
     } catch (error) {
       this.fail(error);
@@ -297,11 +305,15 @@ export class ReplicaDriver {
     this.#fetch = undefined;
   }
 
-  #relieve(): void {
-    const writing = this.#running ? this.#parts.checkpoints?.relieve() : undefined;
-    if (writing === undefined) return;
+  /** Suspends execution while the store catches up, or until the event loop has had a turn. */
+  #relieve(tookMs: number): void {
+    if (!this.#running) return;
+    this.#executingMs += tookMs;
+    const rest = this.#parts.checkpoints?.relieve() ?? (this.#executingMs < turnMs ? undefined : nextTurn());
+    if (rest === undefined) return;
+    this.#executingMs = 0;
     this.#inputs.unshift({ type: 'congestion', isCongested: true });
-    this.#feedAfter(writing, () => ({ type: 'congestion', isCongested: false }));
+    this.#feedAfter(rest, () => ({ type: 'congestion', isCongested: false }));
   }
 
   /** Feeds the outcome of the checkpoint store's work, unless `signal` has aborted by then. */
@@ -339,8 +351,7 @@ export class ReplicaDriver {
       this.#parts.onEvent(event);
       return;
     }
-    const bytes = encodeMessage(effect.message);
-    for (const peer of effect.to) this.#parts.send(peer, bytes);
+    sendPackets(this.#state.self, effect.to, effect.message, this.#parts.send);
   }
 
   #compactSoon(): void {

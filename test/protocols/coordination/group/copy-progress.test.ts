@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { CopyProgress } from '../../../../src/protocols/coordination/group/state/copy-progress.ts';
 import { FlowControl } from '../../../../src/protocols/coordination/group/state/flow-control.ts';
+import { sizeOf } from '../../../../src/protocols/pbft/packets.ts';
 import { ManualClock } from '../local-tools.ts';
 
 const stateBytes = 100e6;
@@ -51,7 +52,7 @@ test('flow control keeps the order, holds a bounded amount, and ends when nobody
   const clock = new ManualClock();
   const flow = new FlowControl(clock, { listen: () => () => undefined });
   const passed: number[] = [];
-  const send = (bytes: number) => flow.admit(new Uint8Array(bytes), ({ length }) => passed.push(length));
+  const send = (bytes: number) => flow.admit(new Uint8Array(bytes), (one) => passed.push(sizeOf(one)));
   flow.adjust(true);
   send(1);
   send(2);

@@ -19,7 +19,7 @@ function setUp(isBroken: () => boolean) {
   const nothing = (): Uint8Array => new Uint8Array(0);
   const application = { apply: nothing, query: nothing, snapshot: nothing, restore: () => undefined };
   const { context } = createReplica({ ...parts, name: 'x', founders: group, application });
-  const sent: Uint8Array[] = [];
+  const sent: unknown[] = [];
   const client = new ClientDriver({
     ...parts,
     context,

@@ -4,7 +4,9 @@
  * A single validator waits only for its own disk, so it can take writes faster than any link carries them away. It
  * would then keep the only copy for as long as the load lasts. A larger group is already paced by its quorum.
  */
+
 import type { Clock, Timer } from '../../../../base/runtime/clock.ts';
+import { bytesOf, type Packet, sizeOf } from '../../../pbft/packets.ts';
 import type { MachineValues } from '../../machine/value-counts.ts';
 
 /** The delay doubles at most once in a step. The longest is far below the timeouts of commands and leases. */
@@ -52,15 +54,15 @@ export class FlowControl {
   }
 
   /** Passes a request on, now or within the delay, in the order of arrival. */
-  admit(request: Uint8Array, pass: (request: Uint8Array) => void): void {
+  admit(request: Packet, pass: (request: Packet) => void): void {
     const { delayMs } = this;
-    this.writtenBytes += request.length;
+    this.writtenBytes += sizeOf(request);
     if (delayMs === 0 && this.#timer === undefined) {
       pass(request);
       return;
     }
     // A view would keep all that arrived with it in memory.
-    const copy = new Uint8Array(request);
+    const copy = new Uint8Array(bytesOf(request));
     this.#held.push(() => pass(copy));
     this.#heldBytes += bytesPerRequest + copy.length;
     this.#timer ??= this.#clock.after(delayMs, () => this.#flush());
