@@ -41,8 +41,8 @@ interface Taken {
 
 export class OrphanedOutboxes {
   readonly #parts: OrphanedOutboxesParts;
-  /** For each absent node, the monotonic time at which it was first seen to be absent. */
-  readonly #away = new Map<NodeId, number>();
+  /** For each absent node, the monotonic time at which it was first seen to be absent, and the next turn. */
+  readonly #away = new Map<NodeId, { readonly since: number; turn: number }>();
   readonly #taken = new Map<NodeId, Taken>();
   #isStopped = false;
   readonly #unsubscribe: readonly (() => void)[];
@@ -86,10 +86,10 @@ export class OrphanedOutboxes {
         await this.#leave(node);
         continue;
       }
-      const since = this.#away.get(node) ?? tools.clock.now();
-      if (this.#away.size < maxAway) this.#away.set(node, since);
-      const turn = Math.floor((tools.clock.now() - since - awayMs) / lookMs);
-      const isOurs = turn >= 0 && ownerOf(node, ofZone, turn) === tools.self;
+      const away = this.#away.get(node) ?? { since: tools.clock.now(), turn: 0 };
+      if (this.#away.size < maxAway) this.#away.set(node, away);
+      // Turns are counted. Computed from the time, they would repeat or be skipped with the latency of the read.
+      const isOurs = tools.clock.now() - away.since >= awayMs && ownerOf(node, ofZone, away.turn++) === tools.self;
       if (isOurs && !this.#taken.has(node) && this.#taken.size < maxTaken) await this.#take(node);
     }
   }
