@@ -75,7 +75,7 @@ const filesForBrowsers: Plugin = {
   },
 };
 
-/** Makes the ready-made files smaller by code that libp2p loads and Quorate never uses: Prometheus metrics and secp256k1 keys. */
+/** Makes the ready-made files smaller by code that is loaded and never used: Prometheus metrics, secp256k1 keys, lib0's schemas. */
 const withoutUnused: Plugin = {
   name: 'without-unused',
   setup({ onLoad }) {
@@ -84,6 +84,7 @@ const withoutUnused: Plugin = {
       if (metrics === undefined) throw new Error('Gossipsub has changed how it creates metrics. Update this plugin.');
       return { contents: `${names}export const getMetrics = undefined;` };
     });
+    onLoad({ filter: /lib0[\\/]schema\.js$/ }, () => ({ contents: 'export const $custom = () => undefined;' }));
     onLoad({ filter: /@noble[\\/]curves[\\/]secp256k1\.js$/ }, () => ({
       contents: 'export const secp256k1 = undefined;',
     }));
