@@ -90,6 +90,13 @@ export function quantile(samples: readonly number[], share: number): number | nu
   return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? null;
 }
 
+/** Measures three times, and returns the median of each figure. */
+export async function mediansOfThree(measure: () => Promise<Figures>): Promise<Figures> {
+  const rounds = [await measure(), await measure(), await measure()] as const;
+  const samplesOf = (name: string): number[] => rounds.flatMap((figures) => figures[name] ?? []);
+  return Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, quantile(samplesOf(name), 0.5)]));
+}
+
 /** Prints the figures as a table, and with `--json` as the last line. */
 export function report(name: string, figures: Figures, json: boolean): void {
   const rounded = Object.fromEntries(

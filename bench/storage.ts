@@ -23,7 +23,7 @@ await using group = await Group.start(semiSpaceMB, heapGrowthPercent);
 const parts = {
   saves: () => saveFigures(group),
   backlog: () => backlogFigures(group, backlog, tasks),
-  restart: () => restartFigures(group),
+  restart: () => restartFigures(group, tasks),
   transfer: () => transferFigures(group, transferMB),
   sqlite: () => sqliteFigures(group.folder, backlog),
 };

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { hash, randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Mesh } from '../../src/index.ts';
-import { quantile } from '../harness.ts';
+import { mediansOfThree, quantile } from '../harness.ts';
 import type { Group } from '../storage/group.ts';
 import type { Hosts } from './hosts.ts';
 
@@ -85,7 +85,7 @@ export async function sleepFigures(
     figures['createsPerSec'] = await perSecond(filled, size, creators, create);
     await untilAllSleep(mesh);
     filled = size;
-    Object.assign(figures, await wakeFigures(mesh, size, wakes));
+    Object.assign(figures, await mediansOfThree(() => wakeFigures(mesh, size, wakes)));
     const validators = await Promise.all(founders.map((one) => one.ask('measure')));
     figures[`rssMBAt${labelOf(size)}`] = Math.max(...validators.map(({ rssMB }) => rssMB));
     figures[`liveMBAt${labelOf(size)}`] = Math.max(...(await Promise.all(founders.map((one) => one.ask('liveMB')))));

@@ -1,7 +1,9 @@
 /** Measures a queue while its backlog grows: speed, the validators' memory, and pauses. */
+
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { Tasks } from '../../src/index.ts';
+import { mediansOfThree } from '../harness.ts';
 import type { Group } from './group.ts';
 
 export const inputBytes = 200;
@@ -58,9 +60,15 @@ async function work(queue: Tasks<string>, count: number, pauses: Pauses): Promis
   return (count * 1_000) / (performance.now() - began);
 }
 
+export async function addAndWork({ mesh }: Group, count: number): Promise<void> {
+  const queue = mesh.coordination.tasks<string>('backlog');
+  await add(queue, count, new Pauses());
+  await work(queue, count, new Pauses());
+}
+
 const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);
 
-/** At each size, `tasks` more are added, and then as many are worked off. */
+/** At each size, more tasks are added, and then worked off in three rounds of `tasks`. */
 export async function backlogFigures(
   group: Group,
   backlog: number,
@@ -78,8 +86,7 @@ export async function backlogFigures(
       cpuUs: all.reduce((sum, one) => sum + one.cpuUs, 0) / all.length,
     };
   };
-  await add(queue, tasks / 2, new Pauses());
-  await work(queue, tasks / 2, new Pauses());
+  await addAndWork(group, tasks / 2);
   await measure();
 
   const usual = [10_000, 100_000, 1_000_000];
@@ -90,14 +97,15 @@ export async function backlogFigures(
   let [waiting, addedIn, added, longestBlockMs, longestTurnCpuMs] = [0, 0, 0, 0, 0];
   for (const size of [...usual.filter((one) => one < backlog), backlog]) {
     const began = performance.now();
-    await add(queue, size + tasks - waiting, pauses);
+    await add(queue, size + 3 * tasks - waiting, pauses);
     addedIn += performance.now() - began;
-    added += size + tasks - waiting;
+    added += size + 3 * tasks - waiting;
     const filled = await measure();
-    figures[`tasksPerSecAt${labelOf(size)}`] = await work(queue, tasks, pauses);
+    const round = async () => ({ [`tasksPerSecAt${labelOf(size)}`]: await work(queue, tasks, pauses) });
+    Object.assign(figures, await mediansOfThree(round));
     const worked = await measure();
     figures[`validatorRssMBAt${labelOf(size)}`] = Math.max(filled.rssMB, worked.rssMB);
-    figures[`validatorCpuUsPerTaskAt${labelOf(size)}`] = (worked.cpuUs - filled.cpuUs) / tasks;
+    figures[`validatorCpuUsPerTaskAt${labelOf(size)}`] = (worked.cpuUs - filled.cpuUs) / (3 * tasks);
     figures[`validatorLiveMBAt${labelOf(size)}`] = Math.max(
       ...(await Promise.all(group.founders.map((one) => one.ask('liveMB')))),
     );

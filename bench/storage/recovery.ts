@@ -1,17 +1,26 @@
 /** Measures a restart of all validators, and commands while an empty validator copies the state. */
+
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { quantile } from '../harness.ts';
+import { mediansOfThree, quantile } from '../harness.ts';
+import { addAndWork } from './backlog.ts';
 import type { Group, Validator } from './group.ts';
 
 const valueBytes = 4e6;
 const longestTransferMs = 1_200_000;
 
+/** Each restart follows a load, so that it has a log to replay. */
+export const restartFigures = (group: Group, tasks: number): Promise<Record<string, number | null>> =>
+  mediansOfThree(async () => {
+    await addAndWork(group, tasks / 2);
+    return restart(group);
+  });
+
 /** The time includes the start of Node.js and of the mesh. */
-export async function restartFigures({ founders, mesh }: Group): Promise<Record<string, number>> {
+async function restart({ founders, mesh }: Group): Promise<Record<string, number>> {
   const before = await mesh.coordination.queues();
   await Promise.all(founders.map((one) => one.kill()));
   const began = performance.now();
