@@ -17,9 +17,11 @@ function isMultiaddr(text: string): boolean {
 
 /** Throws `INVALID_OPTIONS` if an address is invalid. The error also names the `others` that `resolveOptions` found. */
 export function checkAddresses(options: Pick<MeshOptions, (typeof names)[number]>, others: object = {}): void {
-  const problems = names.flatMap((name) => {
-    const addresses: string[] = Array.isArray(options[name]) ? options[name] : [];
-    return addresses.flatMap((address, index) => (isMultiaddr(address) ? [] : [[`${name}.${index}`, noMultiaddr]]));
-  });
-  if (problems.length > 0) throw wrongOptions({ ...Object.fromEntries(problems), ...others });
+  const problems = names
+    .flatMap((name) => {
+      const addresses: string[] = Array.isArray(options[name]) ? options[name] : [];
+      return addresses.flatMap((address, index) => (isMultiaddr(address) ? [] : [[`${name}.${index}`, noMultiaddr]]));
+    })
+    .filter(([path = '']) => !(path in others));
+  if (problems.length > 0) throw wrongOptions({ ...others, ...Object.fromEntries(problems) });
 }
