@@ -6,7 +6,6 @@
  */
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { optimisticFormat } from '../../protocols/coordination/machine/formats.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import type { Entry, Written } from './journal/commands.ts';
 
@@ -39,7 +38,7 @@ export class Optimism {
   async begin(wasLost: boolean): Promise<void> {
     const { client, onError } = this.#parts.tools;
     try {
-      if (await client.hasFormat(optimisticFormat)) this.#cautious = wasLost ? maxUnstored + 1 : 0;
+      if ((await client.features()).optimisticSteps) this.#cautious = wasLost ? maxUnstored + 1 : 0;
     } catch (error) {
       if (!isExpected(error)) onError(error, 'beginning an optimistic run');
     }

@@ -9,6 +9,7 @@ import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
+import { type Features, featuresOf, newestFormat, rowsFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import { FormatGate, type FormatGateParts } from './format-gate.ts';
@@ -178,9 +179,14 @@ export class CommandClient {
     return this.#gate.hasFormat(format, options);
   }
 
-  /** Returns true if `hasFormat` has said so for the present group. */
-  knowsFormat(format: number): boolean {
-    return this.#gate.knowsFormat(format);
+  /** Returns the rules that the group follows, as its reducers see them. Rejects like `query`. */
+  async features(options?: OrderingOptions): Promise<Features> {
+    return featuresOf((await this.hasFormat(newestFormat, options)) ? newestFormat : rowsFormat);
+  }
+
+  /** Those of `features` that are known without asking. */
+  get knownFeatures(): Features {
+    return this.#gate.knownFeatures;
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {

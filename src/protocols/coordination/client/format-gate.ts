@@ -8,7 +8,7 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
-import { newestFormat, rowsFormat } from '../machine/formats.ts';
+import { type Features, featuresOf, newestFormat, rowsFormat } from '../machine/formats.ts';
 import type { OrderingOptions, ReadOptions, Sent } from './ordering.ts';
 
 /** Calls whose time ends within one such span share their reads, in milliseconds. */
@@ -71,8 +71,8 @@ export class FormatGate {
     return { ...(options as Options), timeoutMs: Math.max(1, until - clock.now()) };
   }
 
-  knowsFormat(format: number): boolean {
-    return this.#known >= format;
+  get knownFeatures(): Features {
+    return featuresOf(this.#known);
   }
 
   async hasFormat(format: number, options: ReadOptions = {}): Promise<boolean> {

@@ -7,10 +7,7 @@
  */
 
 export const newestFormat = 7;
-export const optimisticFormat = 7;
 export const sessionsFormat = 7;
-/** From here on, an exchange of tasks can wait, and an event can bring its task. */
-export const deliveryFormat = 7;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
@@ -30,6 +27,10 @@ export interface Features {
   readonly stamps: boolean;
   /** The events of tasks say whether a task is still open, and carry small results. */
   readonly taskOutcomes: boolean;
+  /** An exchange of tasks can wait, and an event can bring its task. */
+  readonly taskDelivery: boolean;
+  /** The result of a step can bring its own time. */
+  readonly optimisticSteps: boolean;
   /** A schedule names the old work that its ticks wait for. */
   readonly blockers: boolean;
   /** An agent that falls asleep and has kept nothing leaves no record. */
@@ -49,6 +50,8 @@ export interface Features {
 const inFormat6: Features = {
   stamps: false,
   taskOutcomes: false,
+  taskDelivery: false,
+  optimisticSteps: false,
   blockers: false,
   dropsBlank: false,
   accessReserve: false,
@@ -60,6 +63,8 @@ const inFormat6: Features = {
 const inFormat7: Features = {
   stamps: true,
   taskOutcomes: true,
+  taskDelivery: true,
+  optimisticSteps: true,
   blockers: true,
   dropsBlank: true,
   accessReserve: true,

@@ -20,7 +20,6 @@ import {
 import type { RetryOptions, Sent } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { deliveryFormat } from '../../machine/formats.ts';
 import {
   answerArguments,
   deleteArguments,
@@ -191,7 +190,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
           part = firstPart(added, at);
           const { client, epoch } = this.#tools;
           await this.#submit(
-            { kind: 'tasks.add', ...this.#fields, tasks: part, ...(client.knowsFormat(deliveryFormat) && { epoch }) },
+            { kind: 'tasks.add', ...this.#fields, tasks: part, ...(client.knownFeatures.taskDelivery && { epoch }) },
             { ...options, lane: `tasks ${this.name}` },
           );
         }

@@ -11,7 +11,6 @@ import { type Lease, leaseFromNow } from '../../client/lease.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { deliveryFormat } from '../../machine/formats.ts';
 import {
   criteriaPage,
   exchangeReply,
@@ -224,7 +223,7 @@ export class Taker<Input, Result> {
     const delivered = wait.delivered(clock, request.leaseMs);
     if (delivered !== undefined) return { id, records: [recordIn(delivered.task)], lease: delivered.lease };
     // Once for each group, a worker that waits by `tasks.take` changes to an exchange.
-    const changes = isFirst && wait.joined === undefined && (await client.hasFormat(deliveryFormat, within));
+    const changes = isFirst && wait.joined === undefined && (await client.features(within)).taskDelivery;
     if (isFirst && !changes && !wait.hasNews) return undefined;
     return this.#ask(id, { ...request, batch: undefined }, wait, within);
   }
@@ -255,7 +254,7 @@ export class Taker<Input, Result> {
       const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
       const lease = leaseFromNow(clock, leaseMs);
       const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
-      const byExchange = client.knowsFormat(deliveryFormat) ? wait : undefined;
+      const byExchange = client.knownFeatures.taskDelivery ? wait : undefined;
       const records = await (batch !== undefined || byExchange !== undefined
         ? this.#exchange(worker, batch ?? oneTask, lease, byExchange, within)
         : this.#takeOne({ ...worker, full: true }, request.wait, within));
