@@ -63,7 +63,7 @@ test('the commits, messages and syncs of a new megabyte, and of an append', asyn
     {
       "commits": 2,
       "fetches": 0,
-      "messages": 98,
+      "messages": 94,
       "syncs": 2,
     }
   `);
@@ -71,7 +71,7 @@ test('the commits, messages and syncs of a new megabyte, and of an append', asyn
     {
       "commits": 2,
       "fetches": 0,
-      "messages": 56,
+      "messages": 52,
       "syncs": 2,
     }
   `);

@@ -22,8 +22,13 @@ test.each(seeds(10))(
     // One validator is faulty, in one way or the other. Any may crash.
     const faulty = ids[rng.below(ids.length)] as NodeId;
     if (hasLiar) scene.liars.set(faulty, 0);
-    let crashes = 0;
-    scene.crashesAt = (id) => ids.includes(id) && rng.below(40) === 0 && ++crashes > 0;
+    // The gaps are drawn, so that every seed crashes, however few writes it makes.
+    let [crashes, writesLeft] = [0, rng.below(20)];
+    scene.crashesAt = (id) => {
+      if (!ids.includes(id) || writesLeft-- > 0) return false;
+      [crashes, writesLeft] = [crashes + 1, rng.below(80)];
+      return true;
+    };
     const work = async (key: string) => {
       for (let round = 0; round < size(8, 25); round++) {
         const before = scene.model.get(key) ?? noise(40_000, rng.below(3));
