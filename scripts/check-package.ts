@@ -198,16 +198,14 @@ step('every entry point can be imported and required', () => {
   for (const program of ['use.mjs', 'use.cjs']) run('node', [program], folder);
 });
 
-/** Runs each program of README.md that has a file name. The first must go on where it ended. */
+/** Runs the program of README.md twice. The second time, it must find its stored result. */
 function runReadme(home: string): void {
-  const readme = readFileSync(join(root, 'README.md'), 'utf8');
-  for (const [, name = '', program = ''] of readme.matchAll(/```[jt]s (\S+)\n(.*?)```/gs)) {
-    writeFileSync(join(home, name), program);
-    if (name !== 'build.mjs') expectOutput(undefined, [name], home);
-  }
-  for (const expected of ['build 1\n', 'build 2\n']) expectOutput(expected, ['build.mjs'], home);
+  const [, program = ''] = /```js agent\.mjs\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+  writeFileSync(join(home, 'agent.mjs'), program);
+  for (const steps of ['plan\nresearch\nwrite\n', ''])
+    expectOutput(`${steps}Report 1 on tides is ready\n`, ['agent.mjs'], home);
 }
-step('the programs of README.md run in that application', () => runReadme(folder));
+step('the program of README.md runs in that application', () => runReadme(folder));
 
 step('stack traces name lines of the sources', () => {
   const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
@@ -291,7 +289,7 @@ writeFileSync(join(folder, 'member.mjs'), member);
 
 /** What esbuild needs to put a CommonJS package, such as ws, into an ES module. */
 const [, requireInModules = ''] =
-  /--banner:js="(.*)"/.exec(readFileSync(join(root, 'docs/dependencies.md'), 'utf8')) ?? [];
+  /--banner:js="(.*)"/.exec(readFileSync(join(root, 'docs/operations/deploy.md'), 'utf8')) ?? [];
 
 step('runs as one bundled file, and knows its own version there', () => {
   for (const [format, suffix] of [
@@ -442,7 +440,7 @@ function expectAsPacked(fromGit: string, command: string): void {
   );
 }
 
-step('installs from git with the files of the tarball, and import, command and the programs of README.md work', () => {
+step('installs from git with the files of the tarball, and import, command and the program of README.md work', () => {
   const home = installFromGit(process.execPath);
   expectAsPacked(join(home, 'node_modules', 'quorate'), join(home, 'node_modules', '.bin', 'quorate'));
   writeFileSync(join(home, 'use.mjs'), imports);

@@ -1,4 +1,31 @@
-/** The public interface of `quorate`, and nothing else. */
+/**
+ * `createMesh`, errors and types: all that most programs need. Every part follows these conventions.
+ *
+ * - **Reading.** A method that reads this node's memory is synchronous. One that asks other nodes returns a promise,
+ *   or an async iterable for a long list.
+ * - **Time.** A duration is in milliseconds, and its name ends in `Ms`. A point in time is in milliseconds since 1970.
+ * - **Waiting.** `timeoutMs` limits how long you wait, and `signal` cancels the wait. With `wait: false` you do not
+ *   wait for something that is taken. `deadlineMs` ends a vote or a barrier for all participants. `leaseMs` is how long
+ *   a holder that does not respond keeps what it holds.
+ * - **Default timeouts.** A call to an agent has 60 s, and an operation of `mesh.coordination` 10 s. Waiting for
+ *   leadership, or for the result of a task or workflow, has no limit.
+ * - **Repeating.** `retries` counts the attempts after the first, for calls and steps. `attempts` counts all of them,
+ *   for tasks.
+ * - **Scope.** `scope` says which nodes share something: `'cluster'` (default), `'zone'`, or `'node'` where no
+ *   validators are involved.
+ * - **Consistency.** `consistency: 'strong'` asks the validators to grant an agent's id. Variables have
+ *   `sync: 'strong'`.
+ * - **Loops.** Every `watch`, and `work` and `worker` of a queue, ends without an error when its `signal` aborts or the
+ *   mesh stops. A wait for a single result rejects instead, and a stream that is cut short throws. Starting a loop on a
+ *   stopped mesh throws `STOPPED`.
+ * - **Events.** `mesh.on(type, listener)` reports the events of the node, and methods such as `onLost` those of one
+ *   object. They return a function that removes the listener.
+ * - **Ending.** Use `await using` for a mesh, a registration, a lock or a team, and `using` for a variable, breaker,
+ *   limiter or monitor. `mesh.stop()` ends them all.
+ * - **Errors.** Every expected failure is a {@link QuorateError} with a code. An unknown option is an error, too.
+ *
+ * @packageDocumentation
+ */
 
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type {} from './admin.ts';

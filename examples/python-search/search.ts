@@ -12,7 +12,7 @@ console.log('Waiting for embed.py…');
 for await (const _ of mesh.registry.watch({ capabilities: 'embed' })) break;
 
 const docs = new URL('../../docs/', import.meta.url);
-const files = (await readdir(docs)).filter((name) => name.endsWith('.md'));
+const files = (await readdir(docs, { recursive: true })).filter((name) => /^(guide|operations).*\.md$/.test(name));
 const index: { title: string; vector: number[] }[] = [];
 for (const file of files) {
   const sections = await mesh.agents.get<Page>('page', file).sections(await readFile(new URL(file, docs), 'utf8'));

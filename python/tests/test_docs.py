@@ -11,8 +11,8 @@ import pytest
 ROOT = Path(__file__).parents[2]
 BLOCKS = {
     (page.name, language, name): body
-    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
-    for language, name, body in re.findall(r"^```(\w+) (\S+\.py)\n(.*?)^```$", page.read_text("utf-8"), re.M | re.S)
+    for page in sorted([*ROOT.glob("docs/guide/*.md"), *ROOT.glob("docs/operations/*.md")])
+    for language, name, body in re.findall(r"^```(\w+) ([\w.-]+)\n(.*?)^```$", page.read_text("utf-8"), re.M | re.S)
 }
 PROGRAMS = [(page, name) for page, language, name in BLOCKS if language == "python"]
 
@@ -28,7 +28,8 @@ def run(*command, cwd, **env):
 
 def check(page, name, python, node, folder, **env):
     (folder / name).write_text(BLOCKS[page, "python", name], "utf-8")
-    assert run(python, name, cwd=folder, QUORATE_RUNTIME_DIR=node.home / "run", **env) == BLOCKS[page, "text", name]
+    printed = BLOCKS.get((page, "text", name)) or BLOCKS[page, "text", name.removesuffix(".py") + ".ts"]
+    assert run(python, name, cwd=folder, QUORATE_RUNTIME_DIR=node.home / "run", **env) == printed
 
 
 @pytest.mark.parametrize(("page", "name"), PROGRAMS)
@@ -37,7 +38,7 @@ def test_program(page, name, node, tmp_path):
 
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
-def test_readme_in_a_fresh_environment(source, start_node, tmp_path):
+def test_first_program_in_a_fresh_environment(source, start_node, tmp_path):
     pip, python = [sys.executable, "-m", "pip"], tmp_path / "venv/bin/python"
     if source == "wheel":
         run(*pip, "wheel", "--no-deps", ROOT / "python", cwd=tmp_path)
@@ -52,4 +53,4 @@ def test_readme_in_a_fresh_environment(source, start_node, tmp_path):
     run(sys.executable, "-m", "venv", "--without-pip", "venv", cwd=tmp_path)
     run(*pip, "--python", python, "install", package, cwd=tmp_path)
     assert list(tmp_path.glob("venv/lib/*/site-packages/quorate/py.typed"))
-    check("README.md", "greet.py", python, start_node(http=False), tmp_path)
+    check("python.md", "greet.py", python, start_node(http=False), tmp_path)

@@ -16,7 +16,7 @@ it('the formats that it shows are those that it has', () => {
   expect(formats).toEqual({ wire: wireVersions.max, state: newestFormat });
 });
 
-it.each(['README.md', 'docs/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {
+it.each(['README.md', 'docs/guide/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {
   const text = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
   expect(text).toMatch(new RegExp(`Node(\\.js)? ${oldestNode.replace(/\.0$/, '')} or newer`));
 });

@@ -1,19 +1,12 @@
 /** The files and headings that the documents point to exist, and so do the source files they name. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 
 const root = join(import.meta.dirname, '../..');
-const documents = [
-  'README.md',
-  'ARCHITECTURE.md',
-  'PROTOCOL.md',
-  'llms.txt',
-  ...readdirSync(join(root, 'docs'))
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => `docs/${name}`),
-];
-const protocolPages = readdirSync(join(root, 'docs/protocol')).map((name) => `docs/protocol/${name}`);
+const find = (...patterns: string[]): string[] => globSync(patterns, { cwd: root });
+const documents = find('*.md', 'llms.txt', 'docs/**/*.md', '{bench,python,examples/*}/README.md');
+const protocolPages = find('docs/protocol/*.md');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 /** As GitHub makes it of a heading. */
@@ -33,7 +26,7 @@ function problemOf(document: string, target: string): string | undefined {
   return anchors.includes(anchor) ? undefined : `${target}: no such heading`;
 }
 
-describe.each([...documents, ...protocolPages])('%s', (document) => {
+describe.each(documents)('%s', (document) => {
   const text = read(document);
 
   test('links to what exists', () => {
@@ -50,7 +43,7 @@ describe.each([...documents, ...protocolPages])('%s', (document) => {
 
 test('docs/README.md lists every page', () => {
   const index = read('docs/README.md');
-  const pages = documents.filter((name) => name.startsWith('docs/') && name !== 'docs/README.md');
+  const pages = find('docs/*.md', 'docs/{guide,operations,reference,contributing}/*.md').filter((name) => name !== 'docs/README.md');
   expect(pages.filter((name) => !index.includes(`](${name.slice('docs/'.length)})`))).toEqual([]);
 });
 
@@ -59,8 +52,8 @@ test('PROTOCOL.md lists every page of the protocol', () => {
   expect(protocolPages.filter((name) => !index.includes(`](${name})`))).toEqual([]);
 });
 
-test('the index of docs/internals.md names files that exist', () => {
-  const table = read('docs/internals.md').split('## If you want to change X, open Y')[1]?.split('\n## ')[0] ?? '';
+test('the index of docs/contributing/internals.md names files that exist', () => {
+  const table = read('docs/contributing/internals.md').split('## If you want to change X, open Y')[1]?.split('\n## ')[0] ?? '';
   const rows = table.split('\n').filter((line) => line.startsWith('| ') && line.includes('.ts`'));
   expect(rows.length).toBeGreaterThan(20);
   const missing: string[] = [];
@@ -75,4 +68,14 @@ test('the index of docs/internals.md names files that exist', () => {
     }
   }
   expect(missing).toEqual([]);
+});
+
+test('comments and messages name pages that exist', () => {
+  const sources = find('src/**/*.{ts,tsx}', 'python/src/**/*.py', 'deploy/*.*', 'templates/*/*.*');
+  // The conformance suites claim paths of an imagined repository.
+  const named = sources
+    .filter((file) => !file.startsWith('src/conformance/'))
+    .flatMap((file) => [...read(file).matchAll(/\bdocs\/[\w/-]+\.md/g)].map(([page]) => ({ file, page })));
+  expect(named.length).toBeGreaterThan(10);
+  expect(named.filter(({ page }) => !existsSync(join(root, page)))).toEqual([]);
 });

@@ -1,7 +1,7 @@
 /** Every program of the documents runs, as its reader would run it, and prints what they say. What is only a part of a program has the right types. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -11,8 +11,7 @@ import manifest from '../../package.json' with { type: 'json' };
 import { execArgv } from '../programs.ts';
 
 const root = join(import.meta.dirname, '../..');
-const pages = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md'));
-const documents = ['README.md', ...pages.map((name) => `docs/${name}`)];
+const documents = globSync(['README.md', 'docs/{guide,operations}/*.md'], { cwd: root });
 
 interface Block {
   readonly document: string;
@@ -22,19 +21,22 @@ interface Block {
   readonly body: string;
 }
 
-/** What is between fences, also in lists. */
+/** What is between fences, also in lists. A comment above a fence declares what a part of a program needs. */
+const fence = /^(?: *<!--\s((?:(?!-->)[\s\S])*)-->\n+)?( *)```(\w+) ?(\S*)\n([\s\S]*?)^ *```$/gm;
 const blocks: readonly Block[] = documents.flatMap((document) =>
-  [...readFileSync(join(root, document), 'utf8').matchAll(/^( *)```(\w+) ?(\S*)\n([\s\S]*?)^ *```$/gm)].map(
-    ([, indent = '', language = '', name = '', body = '']) => ({
+  [...readFileSync(join(root, document), 'utf8').matchAll(fence)].map(
+    ([, declared = '', indent = '', language = '', name = '', body = '']) => ({
       document,
       language,
       name,
-      body: body.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
+      body: (name === '' ? `${declared}\n` : '') + body.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
     }),
   ),
 );
-const isCode = ({ language }: Block): boolean => language === 'ts' || language === 'js';
-const programs = new Map(blocks.filter((block) => isCode(block) && block.name !== '').map((at) => [at.name, at.body]));
+const isCode = ({ language }: Block): boolean => ['ts', 'tsx', 'js'].includes(language);
+const excerpts = blocks.filter(({ name }) => /^\w+\//.test(name));
+const whole = blocks.filter((block) => isCode(block) && block.name !== '' && !excerpts.includes(block));
+const programs = new Map(whole.map(({ name, body }) => [name, body]));
 const printed = new Map(blocks.filter(({ language }) => language === 'text').map(({ name, body }) => [name, body]));
 const fragments = blocks.filter((block) => isCode(block) && block.name === '');
 
@@ -46,7 +48,7 @@ beforeAll(() => {
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(root, join(directory, 'node_modules/quorate'));
   const frameworks = Object.keys(manifest.peerDependenciesMeta).map((name) => name.replace(/\/.*/, ''));
-  for (const name of new Set(['zod', '@chainsafe', '@libp2p', '@mastra', ...frameworks])) {
+  for (const name of new Set(['zod', '@types', '@ai-sdk', '@opentelemetry', '@chainsafe', '@libp2p', '@mastra', ...frameworks])) {
     symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
   }
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
@@ -96,69 +98,51 @@ async function stop({ child }: Program): Promise<void> {
 }
 
 /** Programs that need others beside them, or arguments: each has a test of its own. */
-const withOthers = [
-  'worker.ts',
-  'client.ts',
-  'watch.ts',
-  'reader.ts',
-  'ask.ts',
-  'hybrid.ts',
-  'office.ts',
-  'till.ts',
-  'split.test.ts',
-  'node.ts',
-];
-const onOneMachine = ['build.mjs', 'agents.mts'];
+const withOthers = ['agent.mjs', 'host.ts', 'request.ts', 'approve.ts', 'hybrid.ts', 'office.ts', 'till.ts', 'node.ts'];
+
+test('no program hides another of the same name, and each in Python has a name', () => {
+  expect(whole.map(({ name }) => name)).toEqual([...programs.keys()]);
+  expect(blocks.filter(({ language, name }) => language === 'python' && name === '')).toEqual([]);
+});
+
+test.each(excerpts.map(({ document, name, body }) => [document, name, body]))('%s quotes %s', (_, name, body) => {
+  const unindented = (text: string) => text.replaceAll(/^ +/gm, '');
+  expect(unindented(readFileSync(join(root, name), 'utf8'))).toContain(unindented(body));
+});
 
 describe('a program', () => {
-  test.each([...programs.keys()].filter((name) => ![...withOthers, ...onOneMachine].includes(name)))(
-    '%s prints what its page says',
-    async (name) => {
-      expect(printed.get(name)).toBeDefined();
-      expect(await run(name).rest()).toBe(printed.get(name));
-    },
-  );
+  const alone = whole.filter(({ name }) => !withOthers.includes(name));
+  test.each(alone.map(({ document, name }) => [document, name]))('%s: %s does what the page says', async (_, name) => {
+    const program = run(name, [], { NODE_TEST_CONTEXT: '' });
+    const [text, [code]] = await Promise.all([program.rest(), once(program.child, 'exit')]);
+    if (name.endsWith('.test.ts')) expect(text).toMatch(/^. pass [1-9]/m);
+    else expect(text).toBe(printed.get(name));
+    expect(code).toBe(0);
+  });
 
-  test('that of the README counts on after a restart, and that of calls.md finds an agent by what it can do', async () => {
+  test('the agent of the README continues with the step in which it was killed', async () => {
     const site = { QUORATE_STATE_DIR: join(directory, 'readme') };
-    expect(await run('build.mjs', [], site).rest()).toBe('build 1\n');
-    expect(await run('build.mjs', [], site).rest()).toBe('build 2\n');
-    expect(await run('agents.mts', [], site).rest()).toBe('A\nlong\nstory\n…\n');
+    const killer = `const { log } = console;
+      console.log = (line) => (log(line), line === 'research' && process.kill(process.pid, 'SIGKILL'));
+      await import('./agent.mjs');`;
+    writeFileSync(join(directory, 'killer.mjs'), killer);
+    const first = await run('killer.mjs', [], site).rest();
+    const second = await run('agent.mjs', [], site).rest();
+    expect(`$ node agent.mjs\n${first}Killed\n$ node agent.mjs\n${second}`).toBe(printed.get('agent.mjs'));
   });
 
-  test('the client finds and calls the worker in another process', async () => {
-    const worker = run('worker.ts');
-    const address = (await worker.line()) as string;
-    expect(await run('client.ts', [address]).rest()).toBe(printed.get('client.ts'));
-    await stop(worker);
-  });
-
-  test('a killed worker is told of, by whom it was missed', async () => {
-    const worker = run('worker.ts');
-    const address = (await worker.line()) as string;
-    const watch = run('watch.ts', [address]);
-    expect(await watch.line()).toBe('up');
-    worker.child.kill('SIGKILL');
-    const told = (await watch.rest()).trim().split('\n').sort();
-    expect(told).toEqual(['down: node-down', 'worker is unreachable: connection-reset']);
-  });
-
-  test('an agent reads on in another process after its own was killed', async () => {
-    // In which they find each other.
-    const site = { QUORATE_STATE_DIR: join(directory, 'state') };
-    const readers = [run('reader.ts', [], site), run('reader.ts', [], site)];
-    for (const reader of readers) expect(await reader.line()).toBe('ready');
-    const ask = async (): Promise<string[]> =>
-      /^(page \d), read in process (\d+)\n$/.exec(await run('ask.ts', [], site).rest()) ?? [];
-    const [, first, pid] = await ask();
-    expect(first).toBe('page 1');
-    const killed = readers.find(({ child }) => child.pid === Number(pid)) as Program;
-    killed.child.kill('SIGKILL');
-    await once(killed.child, 'exit');
-    const [, second, other] = await ask();
-    expect(second).toBe('page 2');
-    expect(readers.map(({ child }) => String(child.pid))).toContain(other);
-    for (const reader of readers) if (reader !== killed) await stop(reader);
+  test('the refund of the tutorial is checked by one host, and paid by the other', async () => {
+    const site = { QUORATE_STATE_DIR: join(directory, 'tutorial') };
+    const hosts = [run('host.ts', [], site), run('host.ts', [], site)];
+    for (const host of hosts) expect(await host.line()).toBe('ready');
+    expect(await run('request.ts', [], site).rest()).toBe(printed.get('request.ts'));
+    const lines = hosts.map(async ({ child, line }) => ({ child, text: await line() }));
+    const { child } = await Promise.race(lines);
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    expect(await run('approve.ts', [], site).rest()).toBe(printed.get('approve.ts'));
+    const texts = (await Promise.all(lines)).map(({ text }) => text);
+    expect(texts.sort()).toEqual([`checking in process ${child.pid}`, 'paying 20']);
   });
 
   test('a node of a shop decides alone', async () => {
@@ -171,11 +155,6 @@ describe('a program', () => {
     const till = run('till.ts', [(await office.line()) as string], { QUORATE_STATE_DIR: join(directory, 'till') });
     expect(await till.rest()).toBe(printed.get('till.ts'));
     await stop(office);
-  });
-
-  test('the test of agents in a split network passes', async () => {
-    const test = run('split.test.ts', [], { NODE_TEST_CONTEXT: '' });
-    expect(await test.rest()).toMatch(/^. pass 1$/m);
   });
 
   test('a node for real use starts, and stops when asked to', async () => {
@@ -192,28 +171,21 @@ describe('a program', () => {
 /** What parts of programs take from the rest of theirs. */
 const around = `
   type Quorate = typeof import('quorate');
-  declare const createMesh: Quorate['createMesh'], mesh: import('quorate').Mesh, logger: import('quorate').Logger;
-  declare const bootstrap: string[], otherIds: import('quorate').NodeId[], goal: string, prompt: string;
-  declare function tryAgain(): Promise<void>;
-  declare function findOutWhetherItRan(): Promise<void>;
-  declare function deploy(version: string, options: { fencing: number; signal: AbortSignal }): Promise<void>;
-  declare function llm(prompt: string, options: { temperature: number }): Promise<string>;
-  declare function score(answer: string): number;
-  declare function page(message: string): void;`;
+  declare const createMesh: Quorate['createMesh'], mesh: import('quorate').Mesh;`;
 
 test('every program, and every part of one, has the right types', async () => {
   writeFileSync(join(directory, 'around.d.ts'), around);
-  const parts = fragments.map(({ document, body }, index) => {
-    const file = `${document.replaceAll(/\W/g, '-')}-${index + 1}.ts`;
+  const parts = fragments.map(({ document, language, body }, index) => {
+    const file = `${document.replaceAll(/\W/g, '-')}-${index + 1}.${language === 'tsx' ? 'tsx' : 'ts'}`;
     writeFileSync(join(directory, file), `${body}\nexport {};\n`);
     return file;
   });
   const config = {
     extends: join(root, 'tsconfig.json'),
-    compilerOptions: { typeRoots: [join(root, 'node_modules/@types')] },
+    compilerOptions: { jsx: 'react-jsx', typeRoots: [join(root, 'node_modules/@types')] },
     include: [],
     exclude: [],
-    files: ['around.d.ts', ...programs.keys(), ...parts].filter((name) => /\.m?ts$/.test(name)),
+    files: ['around.d.ts', ...programs.keys(), ...parts].filter((name) => /\.m?tsx?$/.test(name)),
   };
   writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify(config));
   const { stdout } = await promisify(execFile)(join(root, 'node_modules/.bin/tsc'), ['-p', directory]).catch(

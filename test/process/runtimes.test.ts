@@ -34,14 +34,14 @@ const quiet = {
 };
 
 const readme = readFileSync(join(import.meta.dirname, '../../README.md'), 'utf8');
-const [, build = ''] = /```js build\.mjs\n(.*?)```/s.exec(readme) ?? [];
+const [, agent = ''] = /```js agent\.mjs\n(.*?)```/s.exec(readme) ?? [];
 const inMesh = (body: string): string => `import { createMesh } from 'quorate';
 const mesh = await createMesh({ mode: 'cluster' });
 ${body}
 await mesh.stop();`;
 const programs = {
-  'build.mjs': build,
-  'local.mjs': build.replace("{ mode: 'cluster' }", ''),
+  'build.mjs': inMesh("console.log('build', await mesh.coordination.counter('builds').add(1));"),
+  'local.mjs': agent.replace("{ mode: 'cluster' }", ''),
   'resident.mjs': inMesh(`await mesh.registry.register('echo', (text) => text);
     await mesh.coordination.lock('deploy');
     console.log('ready');
@@ -84,10 +84,10 @@ function machine() {
 describe.each(['bun', 'deno'] as const)('%s', (runtime) => {
   it("runs the README's program in one process", async () => {
     expect(programs['local.mjs']).toContain('createMesh()');
-    expect(await machine()(runtime, 'local.mjs').ended).toBe('build 1\n');
+    expect(await machine()(runtime, 'local.mjs').ended).toBe('plan\nresearch\nwrite\nReport 1 on tides is ready\n');
   });
 
-  it('runs it twice at once, and Node.js goes on with what they stored', async () => {
+  it('runs two nodes at once, and Node.js goes on with what they stored', async () => {
     const start = machine();
     const both = await Promise.all([start(runtime, 'build.mjs').ended, start(runtime, 'build.mjs').ended]);
     expect(both.sort()).toEqual(['build 1\n', 'build 2\n']);
