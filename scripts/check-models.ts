@@ -21,7 +21,7 @@ const scenarioTimeoutMs = 180_000;
 const logLagMs = 2_000;
 const meshName = 'check-models';
 /** The model reads about a hundred tokens a second on one core, so it gets only the first paragraphs. */
-const documents = ['ARCHITECTURE.md', 'docs/workflows.md', 'docs/streams.md'].map((path) =>
+const documents = ['ARCHITECTURE.md', 'docs/guide/workflows.md', 'docs/guide/streams.md'].map((path) =>
   readFileSync(join(import.meta.dirname, '..', path), 'utf8')
     .slice(0, 800)
     .replace(/\s+\S*$/, ''),

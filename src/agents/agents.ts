@@ -19,8 +19,8 @@ import type { Team, TeamOptions } from './teams/team.ts';
 /** The argument of an agent's factory. Its functions can be destructured. */
 export interface AgentContext<State = Value, Input = Value> extends RunContext<State, Input> {
   /**
-   * Keeps an agent with `idleMs` awake until the promise settles. Use it for work that outlasts its handler.
-   * A rejection is logged.
+   * Keeps an agent with `idleMs` awake until the promise settles. Use it for work that outlasts its handler. A
+   * rejection is logged. If the node drains or stops meanwhile, the agent wakes on another host, or when one is back.
    */
   keepAwake(work: PromiseLike<unknown>): void;
   /** Calls of the agent's own methods at later times. They outlast its process, and wake it. */
@@ -40,15 +40,27 @@ export interface RunContext<State = Value, Input = Value> {
   /** The state that the agent saved last, on any node; undefined if it has saved nothing. */
   readonly state: State | undefined;
   /**
-   * Saves the state that the agent receives at its next start, on any node. The limit is 64 MiB, and only what has
-   * changed is sent. The state is kept until `agents.delete`, also when the agent ends.
-   * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds. One of more than
-   * 16 KiB is then on the disks of a quorum, if there is one. If the process is killed before that, it may be lost.
-   * With `consistency: 'strong'` it resolves only when a quorum has the state, which can then no longer be lost.
-   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
-   * and `NOT_REGISTERED` once the agent runs elsewhere, or a strong one has lost its grant.
-   * If a handler throws after a refused value or size, the agent starts again from its last saved state.
-   * An agent with durable methods needs no `save`. In those it replaces the state, and elsewhere it throws `NOT_PERMITTED`.
+   * Saves the state that the agent receives at its next start, on any node. Pass the whole state, of up to 64 MiB: only
+   * the changed parts are sent. The state is kept until `agents.delete`, even if the agent ends.
+   *
+   * An agent with durable methods needs no `save`. Inside those methods it replaces the state, and elsewhere it throws
+   * `NOT_PERMITTED`.
+   *
+   * @remarks
+   * With `idleMs` or `consistency: 'strong'`, it takes one commit, and resolves when a quorum has the state on disk.
+   * Without a quorum, it rejects with `NOT_REGISTERED` within 9 s, and the agent ends until the quorum is back. That
+   * state may or may not have been stored.
+   *
+   * Otherwise it resolves when the state is on this node's disk, and:
+   * - Up to 16 KiB, it has been sent to all nodes. The validators get it when the agent ends.
+   * - Above that, it is on the disks of a quorum. Without a quorum, another reachable node keeps a copy until then.
+   *
+   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, and `NOT_REGISTERED` once the agent runs elsewhere. States that
+   * the validators keep count towards the storage quota. At the quota, a state above 16 KiB cannot grow
+   * (`LIMIT_EXCEEDED`). Smaller ones can, until the reserve is used up too.
+   *
+   * If a handler throws after its value or size was refused, the agent restarts from its last saved state. A handler
+   * that catches the refusal must undo its own change, and so must a `temporary` agent.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
@@ -58,13 +70,20 @@ export interface RunContext<State = Value, Input = Value> {
    * Send it with each write, so that a database can reject an older run.
    */
   readonly token: number | undefined;
-  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. With `idleMs` it falls asleep. */
+  /**
+   * Ends the agent because its work is done. With `restart: 'permanent'` it starts again. With `idleMs` it falls asleep
+   * once its mailbox is empty.
+   */
   done(): void;
-  /** Ends the agent with an error. It starts again, unless `restart` is `temporary`. */
+  /**
+   * Ends the agent with an error. It starts again, unless `restart` is `temporary`. With `idleMs`, `agentFailed` is
+   * emitted, and waiting messages go to a new instance.
+   */
   fail(error: unknown): void;
   /**
    * Starts a child agent, which ends when this agent ends. Give each child an id: the factory runs again after each
    * restart or move, and then finds the same child instead of starting another.
+   * An agent with `idleMs` cannot have children, because they would end at each sleep. Use `agents.get` there.
    */
   startChild<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
 }
@@ -72,6 +91,11 @@ export interface RunContext<State = Value, Input = Value> {
 /**
  * Creates the agent: a function, an object of methods, or an instance of a class.
  * The mesh calls the agent's `[Symbol.asyncDispose]`, if it has one, when the agent ends on this node.
+ *
+ * @remarks
+ * If the factory of an agent with `idleMs` throws, the host emits `agentFailed`, and waiting messages fail with
+ * `REJECTED`, whose cause is `AGENT_FAILED`. The next message tries again, after a pause that grows from 0.1 to 30 s.
+ * It fails at once if more than a second of that pause is left.
  */
 export type AgentFactory<Api extends AgentHandler, State, Input> = (
   context: AgentContext<State, Input>,
@@ -81,16 +105,42 @@ export type AgentFactory<Api extends AgentHandler, State, Input> = (
 export interface AgentKindOptions<State = Value, View = unknown>
   extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
   /**
-   * Lets each agent fall asleep after this many milliseconds without a message, a save or `keepAwake`. It then takes no
-   * memory, and its next message wakes it with its state, on any host. Ids are `KIND/KEY`, and `consistency` is `strong`.
-   * Default: agents do not sleep.
+   * Makes the agents durable agents, which fall asleep after this many milliseconds without a running handler, open
+   * stream, waiting message, pending save or `keepAwake`. A sleeping agent takes no memory, and its next message wakes
+   * it with its state, on any host. Ids are `KIND/KEY`, and `consistency` is `strong`. Default: agents do not sleep.
+   *
+   * @remarks
+   * - It cannot be combined with `count`, `perZone`, `onEveryNode` or `restart`.
+   * - The registry lists only agents that are awake, so a call by criteria wakes none.
+   * - An agent sleeps early if its node drains or stops, or its kind is disposed of. The longest idle also make room
+   *   from 90 % of `registry.maxAgentsPerNode` on, or when `requires` cannot be met.
+   * - As it falls asleep, its `signal` aborts and its `[Symbol.asyncDispose]` runs, which may still save. An agent that
+   *   has stored nothing leaves no record. Sleeping and waking neither lose nor repeat a message.
+   * - A wake takes one commit. `placement` and `requires` apply each time. The default strategy is `keyed`, so an agent
+   *   tends to wake where it was.
+   * - If its process exits, an awake agent wakes elsewhere within 2 s of having a quorum, even without a message. Casts
+   *   in its mailbox are lost.
+   * - Without a quorum or a host, a message to a sleeping agent fails with `NOT_DELIVERED` at its timeout. An awake
+   *   agent answers while its lease lasts.
+   * - You can add or remove this option in a rolling deploy, without losing state. Agents sleep only while all hosts of
+   *   the kind have it, and only if their ids are `KIND/KEY`.
    */
   readonly idleMs?: number;
   /** The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined. */
   readonly initialState?: State;
-  /** Returns what watchers may see of a stored state. Any host may call it, so use only the state. Needs `idleMs`. */
+  /**
+   * Returns what watchers may see of a stored state. Any host may call it, so use only the state. Needs `idleMs`.
+   *
+   * @remarks
+   * A host reads the whole state for each change, so keep bulk data in lists. A new `publish` also applies to sleeping
+   * agents. A client needs `read` on the agent, and sees nothing else of its state.
+   */
   publish?(state: NoInfer<State>): View;
-  /** Raise it when the shape of the state changes. A host with a lower one does not run an agent that has saved since. Default 1. */
+  /**
+   * Raise it when the shape of the state changes. Once an agent has saved or accepted a durable call under this
+   * version, hosts with a lower one do not run it. An agent with `idleMs` then wakes on a newer host, and any other
+   * fails to start on an older one. `flow.version` is the version under which a durable call was accepted. Default 1.
+   */
   readonly stateVersion?: number;
   /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Needed from version 2 on. */
   readonly migrate?: (state: never, from: number) => NoInfer<State>;
@@ -115,6 +165,12 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * event `agentFailed` reports why. Running for a minute resets the count.
    * Default 20, with pauses of up to 30 s: about six minutes in all.
    * The default is 5 for an agent that a caller starts and that has never run.
+   *
+   * @remarks
+   * Losing the validators' grant does not count as a failure.
+   *
+   * With `idleMs`, it counts the processes that died in a row while the agent was awake, and the default is 16. Each
+   * time, the agent runs beside fewer such agents. At the limit, it is left asleep until its next message.
    */
   readonly maxFailures?: number;
   /** How long the factory may take, in milliseconds. Default 30,000. */
@@ -122,11 +178,15 @@ export interface AgentKindOptions<State = Value, View = unknown>
   /**
    * How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default: 5,000. Before a
    * move or a shutdown, the default first gives up to 40,000 to the calls whose callers still wait.
+   *
+   * @remarks
+   * If the calls use up this time, `[Symbol.asyncDispose]` is still called, but not awaited.
    */
   readonly stopTimeoutMs?: number;
   /**
-   * Replaces this process's definition of the kind, as the reload of a module needs. Its agents here start again with the
-   * new code, from their saved states. Default false.
+   * Replaces this process's definition of the kind, for development servers that reload modules. Its agents here finish
+   * their calls, and restart from their saved states with the new code. `temporary` agents keep the old code. Default
+   * false.
    */
   readonly replace?: boolean;
   /**
@@ -142,6 +202,15 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * With `strong`, an agent runs only while the validators grant its id to its node, and no acknowledged save is
    * lost. It starts elsewhere within two seconds if its process exits, and after half a minute if that hangs.
    * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
+   *
+   * @remarks
+   * An eventual agent loses a save if its node dies within milliseconds and never returns. A paused instance can also
+   * save beside its successor. After a partition, the instance of the larger side normally continues, or the original
+   * one if the sides are equal. If only one side has saved, its state is kept. Otherwise see `merge`. A deletion wins
+   * over all saves that did not know of it, if their node is back within an hour.
+   *
+   * Only the validators keep the states of strong agents, so back them up. A deploy may change this option, and agents
+   * keep their states. In a conflict the strong instance's state wins, and `merge` gets both.
    */
   readonly consistency?: 'eventual' | 'strong';
   /**
@@ -282,6 +351,10 @@ export interface FailedAgent {
   readonly failure: Thrown;
 }
 
+/**
+ * Defines and manages durable and supervised agents. Any member can start, stop and move agents, and read and change
+ * their states, but none can take a strong agent from its holder.
+ */
 export interface Agents {
   /**
    * Declares that this process can host agents of a kind.
@@ -306,6 +379,12 @@ export interface Agents {
    * Throws `ALREADY_REGISTERED` if the id belongs to another kind, `AGENT_FAILED` if the agent failed too often,
    * `TIMED_OUT` and `INVALID_ARGUMENT`.
    *
+   * @remarks
+   * An agent with `idleMs` is woken, and keeps the `input` of its first start until it is deleted.
+   *
+   * An agent never starts without its saved state. While that is out of reach, `list` shows it as `waiting`, and health
+   * warns after 10 s. See `resume`.
+   *
    * @example
    * const ada = await mesh.agents.start('researcher', { id: 'ada' });
    * await ada.ask({ question: 'Who wrote the first program?' });
@@ -320,6 +399,11 @@ export interface Agents {
    * Stops an agent, and deletes its saved state: its next start has none. Its children stop, and keep their states.
    * Resolves with false if it neither ran nor had a state. Throws `NO_QUORUM` if the validators keep the state and do
    * not answer, and `CONFLICT` if the agent is started again meanwhile.
+   *
+   * @remarks
+   * It also deletes the agent's lists, alarms, streams, documents, and durable calls with their child workflows. No
+   * steps are undone. With `idleMs`, messages in its mailbox are refused, and a later one creates a new agent. For an
+   * hour, a repeat of a deleted durable call is refused, so that no retry brings the agent back.
    */
   delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
   /**
@@ -347,6 +431,10 @@ export interface Agents {
   /**
    * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
    * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
+   *
+   * @remarks
+   * Calls wait for at most `startTimeoutMs` plus ten seconds. Streamed calls end, and one that has not begun fails with
+   * `REJECTED` and can be opened again. An agent with `idleMs` can be moved only while it is awake.
    */
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
@@ -355,6 +443,7 @@ export interface Agents {
    * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the
    * next call after it has ended. With the placement `{ strategy: 'keyed' }`, it stays on its node when other nodes
    * join or leave.
+   * A message that arrives while the agent is ending with `done()` starts it again too.
    *
    * @example
    * await mesh.agents.get<Account>('account', 'acme').deposit(5);
@@ -364,8 +453,9 @@ export interface Agents {
   messagingFor(id: AgentId): KeyedMessaging | undefined;
   /**
    * Yields what the kind's `publish` makes of the stored state: now, and whenever that changes. It wakes no agent, and
-   * may skip to the latest view. A deleted agent has the view of `initialState` again, or else undefined.
+   * may skip to the latest view. A new or deleted agent has the view of `initialState`, or else undefined.
    * Throws `INVALID_ARGUMENT` without `publish`, `NOT_FOUND` for an unknown kind, and `HANDLER_FAILED` if `publish` throws.
+   * Without a host or a quorum, it waits.
    */
   watch<View = Value>(id: AgentId, options?: Pick<StartOptions, 'signal'>): AsyncIterable<View>;
   /**
@@ -373,6 +463,10 @@ export interface Agents {
    * agent: its id is `team/NAME`, and its methods are `ask` and `members`. A lost member is replaced.
    * The team and the agents started for it end when it is disposed of, or when its node is lost.
    * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `TIMED_OUT`, and `AGENT_FAILED` if a role cannot be filled.
+   *
+   * @remarks
+   * Creating a team needs the validators. Its name is free again within seconds after its process is killed, and half a
+   * minute after its node hangs.
    *
    * @example
    * await using team = await mesh.agents.team('reviewers', {
@@ -393,6 +487,7 @@ export interface Agents {
    * Moves agents to better nodes: first agents whose placement rules are violated, then agents on crowded nodes.
    * Resolves with the planned moves; `dryRun` only plans them. In a balanced mesh nothing moves.
    * An agent that has just started or moved stays where it is, so call this again later.
+   * Agents with `idleMs` are not moved.
    */
   rebalance(options?: RebalanceOptions): Promise<Rebalancing>;
   /**
@@ -400,6 +495,15 @@ export interface Agents {
    * those will not come back, this lets all agents go on from the states that the running nodes have.
    * Likewise, an agent that waits for a state which only lost nodes have goes on from the one that the validators have.
    * Returns the names of the nodes that were awaited.
+   *
+   * @remarks
+   * Nodes may stop and start in any order without losing an acknowledged save, because this wait has no time limit.
+   * Meanwhile calls wait too, and the nodes are not ready. Resuming gives up the awaited node's last saves. If it does
+   * come back, its states are treated as after a partition.
+   *
+   * You need not call it after `quorate recover`, or if a node with an empty disk has taken the name or addresses of
+   * the awaited one. Nor is it needed among processes of one machine without a `dataDir`, which read each other's
+   * directories. Nobody waits for a node that keeps no data, or that was unreachable before the stop.
    */
   resume(): readonly string[];
 }

@@ -39,8 +39,11 @@ export const inspectArguments = v.object({
 });
 export const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
 export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)) });
-/** Encoded bytes. Input and state together fit into one entry. */
-const maxInputBytes = 8_192;
+/**
+ * The input of an agent. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Agents
+ */
+const maxInputBytes = 8_192; // Input and state together fit into one entry.
 
 export function checkStart(id: unknown, input: unknown): void {
   const problem = agentIdProblem(id);

@@ -37,12 +37,33 @@ export type AlarmStatus = ScheduleTiming & {
   readonly next: number | undefined;
 };
 
-/** The alarms of one agent. The validators keep them, so all methods reject like other calls to those. */
+/**
+ * The alarms of one durable or supervised agent. The validators keep them, so all methods need a quorum.
+ *
+ * @remarks
+ * If the agent's process dies during an alarm's call, the method runs again within seconds. The same happens if the
+ * validator that makes the call dies, and the first call may then still be running.
+ *
+ * If the method throws or times out, or the agent has no host or was stopped, the call is retried after 1, 2, 4 …
+ * seconds, and eventually hourly. The validators' health then has the finding `alarms`, and the fifth failure is
+ * logged. A call fails for good with a `NonRetryableError`, or when the run of a durable method fails. From its fifth
+ * attempt on, a recurring alarm's call also fails if the next tick comes before the next attempt.
+ *
+ * Such a call stays in health until a later one succeeds, you retry its task or rerun its run, that expires, or the
+ * alarm is deleted. Each call is a task in the queue `quorate/alarms`, and each validator makes up to 4,096 at a time.
+ * `quorate schedules list --prefix quorate/alarms/KIND/` lists the alarms of a kind. Without that prefix, and on the
+ * dashboard, only stalled alarms appear.
+ */
 export interface AgentAlarms {
   /**
    * Sets an alarm, or replaces the one of this name (1 to 100 characters). Once this resolves, the method is called at
    * least once: again if its process dies, and with growing pauses while it throws. Setting the same `everyMs` or
    * `cron` again changes nothing. Rejects with `INVALID_ARGUMENT`, and with `NOT_REGISTERED` once `signal` has aborted.
+   *
+   * @remarks
+   * Replacing an alarm drops its call if the method has not begun, so a handler may set its own alarm again. A `set` in
+   * the factory drops no call, since that call may be what woke the agent. A recurring alarm skips its ticks until the
+   * previous call, or its durable run, has ended.
    *
    * @example
    * await alarms.set('remind', { delayMs: 60_000, input: note });

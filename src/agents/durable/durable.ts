@@ -20,6 +20,8 @@ export interface DurableCalls<Input, Result> {
   /**
    * Resolves as soon as the call is stored. It can then no longer be lost. The same `idempotencyKey` gives the same run
    * for as long as that is kept, and `ALREADY_EXISTS` with another message.
+   * Each subject has its own keys. Over HTTP, `agents/call` with the method `NAME.start` and a `key` returns the run's
+   * id, and `agents/attach` finds it again.
    */
   start(
     ...given: undefined extends Input
@@ -44,6 +46,20 @@ export const isOptimistic = (method: unknown): boolean => Object(method).optimis
  * Makes a method of an agent durable. Its kind needs `idleMs` and `initialState`. The calls of one agent run one at a
  * time, in order, and go on elsewhere after a crash. What a call changes in `state` and `lists` is stored with its end,
  * or not at all. As in a workflow, all side effects belong in steps.
+ *
+ * @remarks
+ * - The host cannot be a browser.
+ * - Calls run in the order in which they were stored. To fix that order even through a crash, await each `start` before
+ *   the next. To pass options without a message, write `start(undefined, options)`.
+ * - Outside durable methods, and inside steps, changing the state throws a `TypeError` or `NOT_PERMITTED`. A step that
+ *   changes it through an older reference is logged.
+ * - The agent can sleep while a call waits for an approval, an event, a time or a child.
+ * - A rerun and `continueAsNew` go to the end of the queue. A rerun sees the current state with the old results of its
+ *   steps, so compute from the state outside of steps.
+ * - A call that waits for itself, directly or through other agents or a child workflow, fails with `CONFLICT` after
+ *   about 0.2 s. A cycle of plain methods with `concurrency: 1` is logged, and ends at its timeout.
+ * - When a host stops, running steps get 40 s to finish, and the call continues elsewhere. It is stuck if its method no
+ *   longer exists there.
  *
  * @example
  * mesh.agents.define('account', ({ state }) => ({

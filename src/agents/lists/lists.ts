@@ -5,7 +5,7 @@ export interface AgentList<T> extends AsyncIterable<T> {
   readonly length: number;
   /** Appends copies of the items, and returns the new length. Throws `UNSUPPORTED_VALUE` and `LIMIT_EXCEEDED`. */
   push(...items: readonly T[]): number;
-  /** Keeps only the first `length` items. */
+  /** Keeps only the first `length` items. A removed item stays on disk as long as any that was stored with it. */
   truncate(length: number): void;
   /**
    * Reads items, like `slice` of an array. They are frozen.

@@ -13,8 +13,15 @@ export const recordLeaseMs = 10_000;
 /** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
 export const maxRecordInputBytes = 16_384;
 
-/** The most lists of one agent, and the most characters in a name. An edit of all of them fits into one command. */
-export const maxLists = 64;
+/**
+ * Lists of one agent. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Agents
+ */
+export const maxLists = 64; // An edit of all of them fits into one command.
+/**
+ * Characters in the name of a list.
+ * @limit Agents
+ */
 export const maxListName = 64;
 
 /** Has an event when the kind has new orphans. */

@@ -3,9 +3,16 @@ import * as v from 'valibot';
 import { defineRefusals } from '../../protocols/coordination/client/refusals.ts';
 import { bytes, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
 
-/** In characters. It has room for an agent's id, and a name behind it. */
+/**
+ * Characters in the name of a stream, including the id of its agent.
+ * @limit Streams
+ */
 export const maxStreamName = 400;
 export const maxReaderName = 100;
+/**
+ * Named readers (`as`) whose positions one stream stores.
+ * @limit Streams
+ */
 export const maxStreamReaders = 100;
 /** The most streams in one command or one read. */
 export const maxStreamParts = 200;

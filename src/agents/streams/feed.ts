@@ -15,7 +15,11 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { accepted, allStreamsTopic, maxStreamParts, type Page, pages, topicOf, updates } from './commands.ts';
 import type { Cursor } from './cursor.ts';
 
-/** Above this many streams a node subscribes to all, until it is down to a quarter of them. */
+/**
+ * Streams that a node follows individually. If it reads more at once, it receives the items of all streams in the mesh,
+ * until it is down to a quarter of this number.
+ * @limit Streams
+ */
 export const maxSubscribed = 256;
 /** A lost event shows at the next one. So only silent streams are polled, less often the longer they are silent. */
 const firstPollMs = 2_000;

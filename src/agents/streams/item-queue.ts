@@ -6,8 +6,15 @@ import { maxBatchItems, type Outcome, type Part } from './commands.ts';
 import { backlog, refusal } from './errors.ts';
 import { bytesAround, type Sender } from './sender.ts';
 
-/** The bytes that may wait in one queue, and in all queues of a node. One more item is taken, whatever its size. */
+/**
+ * Items of one stream that wait to be stored. Once this is reached, `write` throws `LIMIT_EXCEEDED`.
+ * @limit Streams
+ */
 export const maxQueueBytes = 32 << 20;
+/**
+ * Items of all streams of a node that wait to be stored. Once this is reached, `write` throws `LIMIT_EXCEEDED`.
+ * @limit Streams
+ */
 export const maxQueuesBytes = 256 << 20;
 /** The memory of an item, besides its bytes. */
 const itemBytes = 200;

@@ -12,6 +12,10 @@ export interface StreamRetention {
   /**
    * How long a topic keeps each item, or how long another stream is kept after its end. May be `Infinity`. Default: 7
    * days for a topic, and 24 hours otherwise. A default ends early when the storage is short; a chosen time never does.
+   *
+   * @remarks
+   * The storage is short when it is three quarters full. Items always stay for the first minute. An empty topic and
+   * its readers' positions stay until you delete it.
    */
   readonly keepMs?: number | undefined;
   /** Removes the oldest items while the others have at least this many bytes. Default `Infinity`. */
@@ -41,6 +45,7 @@ export interface StreamNotice extends StreamPosition {
 
 export type StreamEntry<T = unknown> = StreamItem<T> | StreamNotice;
 
+/** To serve server-sent events, send each entry's `offset` as its `id`, and pass `Last-Event-ID` as `after`. */
 export interface ReadStreamOptions {
   /** Continues behind the entry with this offset. It takes precedence over `from` and over a stored position. */
   readonly after?: string | undefined;
@@ -52,6 +57,10 @@ export interface ReadStreamOptions {
   /**
    * Stores the position under this name, and continues there. An entry counts as read when the loop asks for the next,
    * so each is read at least once. One loop in the mesh reads under a name at a time; the others wait.
+   *
+   * @remarks
+   * An entry at which you `break` or throw comes again, so use `signal` to stop cleanly. The position is stored every
+   * 100 ms, and when the loop ends. If the reader's process dies, the next reader takes over after 10 s.
    */
   readonly as?: string | undefined;
   /** With false, the loop ends behind what was stored when it began. Default true. */
@@ -68,13 +77,22 @@ export interface OpenStreamOptions {
   /**
    * How long an interrupted stream waits for another writer before it fails. Without it, a stream that a run, task or
    * alarm has opened waits while that may write again, and fails with it. Any other waits for 60,000.
+   *
+   * @remarks
+   * With this option the stream belongs to no run, task or alarm. Use it for a stream that several runs write.
    */
   readonly graceMs?: number | undefined;
   /** Interrupts the stream. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Disposing of a writer that has not ended its stream interrupts it, so that a half answer never looks whole. */
+/**
+ * Disposing of a writer that has not ended its stream interrupts it, so that a half answer never looks whole.
+ *
+ * @remarks
+ * A writer waits 30 s for validators that are down. Its stream is interrupted when its process exits, or after 30 s if
+ * the process is only silent.
+ */
 export interface StreamWriter<T = unknown> extends AsyncDisposable {
   /** Aborts when the writer is found to be fenced, or cannot store an item. Pass it to the source of the items. */
   readonly signal: AbortSignal;
@@ -136,6 +154,21 @@ export interface Stream<T = unknown> {
    * Becomes the writer. An earlier writer is fenced, and readers get a `restart`, even if the stream had ended. Rejects
    * with `STALE_TOKEN`, with `CONFLICT` for a topic, and with `LIMIT_EXCEEDED` if the storage is full.
    *
+   * @remarks
+   * A stream belongs to the work that opened it: the run of a workflow or durable method, the handler of an alarm, or
+   * the task whose `token` it was given. In a browser, a step must open it before its first `await` for that.
+   *
+   * An interrupted stream waits for as long as its work is paused, stuck, or waiting for a retry or a host. It fails
+   * within 10 s if the work fails for good or is cancelled. If the work is done or deleted, or has gone past the step,
+   * the stream waits about a minute for another writer, and then fails.
+   *
+   * Always end a writer. If its work ends first, the outcome depends on where it was opened. *Unused* means that no
+   * `pipeFrom` is running, and nothing writes within 30 s.
+   * - In a durable method, the stream fails, unless the method has returned and a `pipeFrom` continues.
+   * - In a workflow with `token`, it fails with the run. If the run has returned, it fails if unused.
+   * - In a workflow without `token`, it fails only if the run failed or was cancelled, and it is unused.
+   * - In a task, or in an agent's handler that throws, it is interrupted if unused.
+   *
    * @example
    * await using writer = await answer.open();
    * for await (const token of model) writer.write(token);
@@ -145,11 +178,13 @@ export interface Stream<T = unknown> {
   /**
    * Opens the stream, writes all of `source`, and ends it. If `source` throws, this rejects with its error and the stream
    * fails. With a `token`, or in a step or alarm that is tried again, it is only interrupted, so that readers wait.
+   * A `NonRetryableError` always fails it. The source is slowed down to the speed at which items are stored.
    */
   pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void>;
   /**
    * Adds an item to a topic, and resolves with its offset. The items of one handle keep their order without being
    * awaited. Rejects with `CONFLICT` if the stream was opened, and with `LIMIT_EXCEEDED`.
+   * Each item is stored once. If one fails, so do those that wait behind it.
    */
   append(value: T): Promise<string>;
   /**
@@ -157,6 +192,17 @@ export interface Stream<T = unknown> {
    * yet, and for validators that are down. Throws `HANDLER_FAILED` if the stream failed, `TIMED_OUT` if it was
    * interrupted and not reopened, `NOT_FOUND` if it was deleted, and `OUT_OF_RANGE` if retention removed unread items
    * or a restore has lost the entry of the offset.
+   *
+   * @remarks
+   * A slow reader buffers a few hundred KiB, and never slows the writer. When the mesh stops, a live loop over a topic
+   * or with `as` ends, and others throw `STOPPED`.
+   *
+   * The `reason` of `TIMED_OUT` is `abandoned`, or `silent` after `timeoutMs`. That of `OUT_OF_RANGE` is `removed` for
+   * retention: continue with `after: error.data.firstOffset`.
+   *
+   * After a restore, the offset of a lost entry gives the reason `ahead` or `restored`, even if the stream has grown
+   * past it again. Read from an earlier offset. Positions stored with `as` go back with their stream. A writer that has
+   * lost items gets `GRANT_LOST`, and its stream is interrupted.
    *
    * @example
    * for await (const entry of answer.read({ after: lastOffset })) {
@@ -188,7 +234,13 @@ export interface ListStreamsOptions extends OrderingOptions {
   readonly after?: string | undefined;
 }
 
-/** A name has 1 to 400 characters. */
+/**
+ * The durable streams of the whole mesh. A name has 1 to 400 characters.
+ *
+ * @remarks
+ * A hybrid node needs its link to use them. When the storage is full, `open` and `append` are refused, but open writers
+ * can finish. `coordination.storage()` groups streams by the part of their names before the first slash.
+ */
 export interface Streams {
   /** Returns a handle, without asking the validators. Throws `INVALID_ARGUMENT`. */
   get<T = unknown>(name: string, retention?: StreamRetention): Stream<T>;

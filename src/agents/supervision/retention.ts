@@ -22,7 +22,11 @@ export interface RetentionParts {
 
 /** As long as a removed node is remembered. Milliseconds. */
 const keepEndedMs = 60 * 60_000;
-/** The most endings that one node keeps in its feed. */
+/**
+ * Ended agents of each node that `agents.list()` shows, for up to an hour. Without validators they all stay listed, and
+ * a node that lists about 10,000 agents refuses new ones with `LIMIT_EXCEEDED`.
+ * @limit Agents
+ */
 export const maxEndings = 1_000;
 /** An ending stays at least this long after it was archived, so that all live nodes see that. Milliseconds. */
 const spreadMs = 10_000;

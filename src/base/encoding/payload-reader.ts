@@ -24,13 +24,25 @@ export class MalformedFrame extends Error {
   override readonly name = 'MalformedFrame';
 }
 
-/** Maximum number of values (arrays, maps, strings and so on) per message. 4 MiB of ordinary records have fewer. */
-export const maxItems = 500_000;
 /**
- * The most values in a stored value, and the most lists, records, maps, dates and byte strings among them. They bound
- * the memory of a decoded value. 64 MiB of embeddings or of ordinary records have fewer.
+ * Strings, objects and other values in one message between nodes. Eight numbers in a list count as one, and 4 MiB of
+ * ordinary records have fewer. More are refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Values
  */
-export const maxStored = { items: 2 ** 25, objects: 2 ** 22 } as const;
+export const maxItems = 500_000;
+/** These bound the memory of a decoded value. 64 MiB of embeddings or of ordinary records have fewer. */
+export const maxStored = {
+  /**
+   * Strings, numbers and other values in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
+   * @limit Values
+   */
+  items: 2 ** 25,
+  /**
+   * Objects, arrays, maps, dates and byte arrays in one stored value. More are refused with `PAYLOAD_TOO_LARGE`.
+   * @limit Values
+   */
+  objects: 2 ** 22,
+} as const;
 /** A byte string shorter than `below` counts as `items` items, because allocating it is much slower than a number. */
 export const shortBytes = { below: 16, items: 4 } as const;
 

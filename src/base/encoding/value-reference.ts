@@ -7,7 +7,11 @@ export interface ValueReference {
   readonly bytes: number;
 }
 
-/** The maximum encoded size of a large value. */
+/**
+ * A stored value: the state of an agent, the input or result of a task, the input of a run, the result of a step, a
+ * signal, a map entry, or an item of a durable stream. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Values
+ */
 export const maxLargeValueBytes = 64 << 20;
 
 /** No CBOR item starts with this byte. So a reader that expects a value refuses one, and does not misread it. */

@@ -1,5 +1,10 @@
 /** The limits of a shared document. This file imports nothing, so reading them does not load Yjs. */
 
+/**
+ * A shared document. Further edits stay in your `Y.Doc` until you delete enough, and `saved`, `synced` and `close`
+ * reject with `PAYLOAD_TOO_LARGE`. Two copies that exceed it together do not merge until one shrinks.
+ * @limit Documents
+ */
 export const defaultMaxBytes = 64 << 20;
 
 /** How deep shared types may be nested, and how deep a value. Yjs walks both by recursion. */

@@ -26,6 +26,10 @@ import {
 } from './record.ts';
 
 const maxLabelBytes = 128;
+/**
+ * Capabilities of an agent. More are refused with `INVALID_METADATA`.
+ * @limit Agents
+ */
 const maxCapabilities = 64;
 const maxResources = 32;
 const maxDescriptionBytes = 2 * 1024;
@@ -34,7 +38,15 @@ const maxSchemaBytes = 16 * 1024;
 /** A malicious agent can make callers that set no timeout wait this many milliseconds. */
 const maxTimeoutMs = 3_600_000;
 /** The limits for `custom` and for message schemas. */
-const valueLimits = { bytes: 16 * 1024, depth: 16, values: 1024 };
+const valueLimits = {
+  /**
+   * Bytes of an agent's `custom` metadata. More are refused with `INVALID_METADATA`.
+   * @limit Agents
+   */
+  bytes: 16 * 1024,
+  depth: 16,
+  values: 1024,
+};
 
 const noCapabilities: readonly string[] = Object.freeze([]);
 const noResources: Readonly<Record<string, number>> = Object.freeze({});

@@ -114,6 +114,10 @@ export type RecordFields = Omit<AgentRecord, 'id' | 'node' | 'claimedAt' | 'stro
 /** Field path → what is wrong with it. */
 export type Problems = Map<string, string>;
 
+/**
+ * The id of an agent. A longer one is refused with `INVALID_ARGUMENT`.
+ * @limit Agents
+ */
 const maxIdBytes = 256;
 
 /** Returns whether `value` is well-formed text of 1 to `maxBytes` UTF-8 bytes, which all nodes decode identically. */

@@ -7,15 +7,24 @@ import type { OrderingOptions } from '../coordination/client/ordering.ts';
 /**
  * A `Y.Doc` that the mesh stores and shares. Yjs' own `isSynced`, `whenSynced` and `sync` event say whether it has
  * caught up with the holders that this node can reach.
+ *
+ * @remarks
+ * It is made with your application's own Yjs. Subdocuments are not synced, so open each as a document of its own.
+ * Insert whole characters: Yjs turns half an emoji into U+FFFD for everyone but the writer. While a document cannot be
+ * saved or shared, `mesh.health()` and `quorate doctor` have the finding `documents`.
  */
 export interface SharedDocument extends Doc, AsyncDisposable {
   readonly name: string;
-  /** Who has the document open, and what they show of themselves, such as a cursor. It is not stored. */
+  /**
+   * Who has the document open, and what they show of themselves, such as a cursor. It is not stored.
+   * A state disappears when its node closes the document or is lost.
+   */
   readonly awareness: Awareness;
   /**
    * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, with
    * `PAYLOAD_TOO_LARGE` if an edit made the document too large, or with `STOPPED` once it is closed or deleted.
    * For a durable document it also waits for the validators; without `durable: true`, only while they can be reached.
+   * If you do not call it, changes are written within about 100 ms.
    */
   saved(): Promise<void>;
   /**
@@ -26,6 +35,7 @@ export interface SharedDocument extends Doc, AsyncDisposable {
   /**
    * Saves and sends the last changes, and destroys this `Y.Doc`. The node keeps its copy. Rejects if saving fails.
    * Idempotent. `destroy()` does the same without waiting.
+   * `mesh.stop()` closes all documents. A later edit is not kept, and the node logs a warning.
    */
   close(): Promise<void>;
 }
@@ -34,6 +44,14 @@ export interface OpenDocumentOptions {
   /**
    * Has the validators keep the document, and makes `open`, `saved`, `synced` and `close` reject when they cannot.
    * Without it, they still keep a document that they have already, or whose name is an agent's id or below it.
+   *
+   * @remarks
+   * A document with content stays durable until it is deleted. One that a client opens is durable too. If its name lies
+   * below several agents, it belongs to the nearest.
+   *
+   * With this option, the errors are `NO_QUORUM` or `UNKNOWN_OUTCOME` without a quorum, and `LIMIT_EXCEEDED` if the
+   * storage is full. Without it, nodes continue with their own copies, which may be behind, and hand in their edits
+   * later, even after a restart. An agent's empty document then has `isSynced` false.
    */
   readonly durable?: boolean | undefined;
   /**
@@ -98,13 +116,28 @@ export interface DocumentVisit extends Disposable {
   saved(): Promise<void>;
 }
 
-/** Every member of the mesh may read and write every document. */
+/**
+ * Every member of the mesh may read and write every document. A malicious member can also make copies differ.
+ *
+ * @remarks
+ * A node that has opened a document is a *holder* until it calls `forget`. All members see the names, but only holders
+ * get the content, and the validators that of a durable document. Copies lie in the data directory, or in memory if
+ * there is none. A holder that has closed a document exchanges changes with a node that opens it, but does not follow
+ * later edits. So make a document durable if its editors may never return.
+ */
 export interface Documents {
   /**
    * Opens a document, which is empty if it is new. It has this node's stored copy, merged with those of the holders
    * that can be reached. Each call returns a `Y.Doc` of its own. A name is any text of 1 to 256 bytes.
    *
    * Rejects with `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, `DATA_DIR_UNUSABLE` or `STOPPED`.
+   *
+   * @remarks
+   * Offline, it resolves at once. Names are case-sensitive, and must not end with `\0generation ` and a number. Each
+   * `Y.Doc` has its own cursor and undo history, and takes the memory of one more copy. A durable document takes
+   * another while it is open.
+   *
+   * To fill an empty document only once, hold a lock, and call `synced()` before and after.
    *
    * @example
    * await using plan = await mesh.documents.open('plan');
@@ -126,6 +159,11 @@ export interface Documents {
   /**
    * Deletes a document everywhere, and closes it where it is open. A node that is away drops its copy when it returns.
    * Resolves with whether the validators or a live node had it. Rejects with `NO_QUORUM`.
+   *
+   * @remarks
+   * The name can be used again, and begins empty. A node that has not heard of the deletion can still read its copy,
+   * but its edits are lost. With `durable: true`, such an edit is never confirmed. Earlier backups keep the text, and
+   * so does a file `documents.damaged`.
    */
   delete(name: string, options?: OrderingOptions): Promise<boolean>;
 }

@@ -3,8 +3,16 @@ import { defaultMaxBytes } from '../../crdt/documents/limits.ts';
 
 export const documentsProtocol = '/quorate/documents/1';
 
+/**
+ * The name of a document.
+ * @limit Documents
+ */
 export const maxNameBytes = 256;
-/** What one node's documents may take of its feed, which has other uses too. About 20,000 names of 20 bytes. */
+/**
+ * The list of documents that one node holds: about 20,000 names of 20 bytes. Beyond it, `open` rejects with
+ * `LIMIT_EXCEEDED`.
+ * @limit Documents
+ */
 export const maxAnnouncedBytes = 1024 * 1024;
 /** Only a state vector is larger than a piece. This one has 100,000 clients. */
 export const maxFrameBytes = 1024 * 1024;
@@ -17,7 +25,10 @@ export const maxBacklogBytes = 256 * 1024;
 /** The holders that one node names to another, and the closed copies that an opening node fetches itself. */
 export const maxNamedHolders = 8;
 
-/** One client's awareness state, as JSON. */
+/**
+ * An awareness state, as JSON. A larger one is not shared, and the node logs an error.
+ * @limit Documents
+ */
 export const maxStateBytes = 32 * 1024;
 export const maxStateDepth = 32;
 /** The awareness states of one document. */

@@ -8,6 +8,10 @@ import type { NodeId } from '../../base/identity/node-id.ts';
  * - `unreachable`: enough observers confirmed the failure. Pending calls fail, and its agents are hidden.
  * - `removed`: it has been unreachable for so long that its names and leases are given to other nodes.
  * - `left`: it shut down gracefully.
+ *
+ * @remarks
+ * An unreachable process may be cut off and still working. It rejoins automatically when it answers again. If only one
+ * process may do something, use a lock.
  */
 export type MemberState = 'alive' | 'suspect' | 'unreachable' | 'removed' | 'left';
 
@@ -77,7 +81,20 @@ export interface Checkup {
   readonly addresses: readonly { readonly address: string; readonly problem: string | undefined }[];
 }
 
-/** The members of the mesh, as this node sees them. The event `member` of `mesh.on` reports changes. */
+/**
+ * The members of the mesh, as this node sees them. The event `member` of `mesh.on` reports changes.
+ *
+ * @remarks
+ * A killed process is noticed within 1 s, and a paused process or a silent machine after about 5 s. A pause of 3 s is
+ * tolerated. These times grow while the machines are overloaded. A departed node is remembered for up to an hour.
+ *
+ * In a partition, each side keeps working with its own members, except for what needs a quorum. After a partition of up
+ * to a minute, all nodes agree on members and agents within 2 s. After a longer one, they find each other within half a
+ * minute.
+ *
+ * If only the link between two nodes fails, both stay members. Calls between them fail with `NOT_DELIVERED` within a
+ * second, and calls by criteria go to other agents.
+ */
 export interface Members {
   get(id: NodeId): Member | undefined;
   /**

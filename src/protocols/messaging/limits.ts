@@ -68,14 +68,35 @@ export const defaultMessagingLimits: MessagingLimits = {
   defaultTimeoutMs: 60_000,
   handOverMs: 5_000,
   castTimeoutMs: 60_000,
+  /**
+   * Calls and open streams that one agent handles at a time (`calls.concurrency`). More wait in its mailbox.
+   * @limit Calls
+   */
   concurrency: 64,
+  /**
+   * Messages that wait for one agent (`calls.mailboxSize`). More are `REJECTED` with the reason `mailbox-full`.
+   * @limit Calls
+   */
   mailboxSize: 1_024,
+  /**
+   * A message, reply or streamed item between nodes (`calls.maxMessageBytes`). More is refused with
+   * `PAYLOAD_TOO_LARGE`. For a reply or an item, that is the cause of `HANDLER_FAILED`.
+   * @limit Calls
+   */
   maxMessageBytes: 64 * 1024 * 1024,
   bulkThresholdBytes: 16 * 1024,
   maxOutgoingCallsPerPeer: 8_192,
   maxOutgoingBytesPerPeer: 32 * 1024 * 1024,
   maxInboundCallsPerPeer: 4_096,
+  /**
+   * Memory for the unprocessed messages and unread items from one node. More fails with the reason `overloaded`.
+   * @limit Calls
+   */
   maxInboundBytesPerPeer: 128 * 1024 * 1024,
+  /**
+   * Streamed calls between two nodes, in each direction. More are `REJECTED` with the reason `stream-limit`.
+   * @limit Calls
+   */
   maxInboundStreamsPerPeer: 8_192,
   maxOutgoingStreams: 65_536,
   streamWindowBytes: 256 * 1024,

@@ -27,11 +27,16 @@ export interface CallContext {
    *
    * It is `via <id>` if that node only forwarded the message, in which case any member may be the author. This happens
    * for a cast that followed its agent to another node, and for a message from the outbox of a lost device.
+   * A `call` is never forwarded. Check callers against an allow list, not a deny list. That also refuses what honest
+   * nodes have forwarded.
    */
   readonly callerNode: CallerNode;
   /** The calling agent, as claimed by its node. Undefined if the application itself made the call. */
   readonly callerAgent: AgentId | undefined;
-  /** The subject of a client's token, or the one that a member has stated. Nested calls do not inherit it. */
+  /**
+   * The subject of a client's token, or the one that a member has stated. Nested calls do not inherit it.
+   * A team passes it on to its members.
+   */
   readonly subject?: string | undefined;
   /**
    * Aborts at the deadline, when the caller cancels or disconnects, and when the agent is unregistered. The reason is a
@@ -62,6 +67,11 @@ export interface CallContext {
  *
  * A thrown error reaches the caller as the `cause` of `HANDLER_FAILED`, with its fields and causes. Caller and handler get their
  * own copies of message and reply, even in one process.
+ *
+ * @remarks
+ * A handler does not inherit its caller's `AsyncLocalStorage`, so put what it needs into the message. It starts in the
+ * context in which the mesh was created, as do workflows, voters, bidders, and an agent's factory and disposal. A
+ * task's handler runs in the context in which `work` was called. Listeners can run in that of any call.
  */
 export type MethodHandler = (message: never, context: CallContext) => unknown;
 
@@ -112,6 +122,17 @@ export interface CastResult {
   readonly failed: readonly Unanswered[];
 }
 
+/**
+ * Sends messages to agents, by id or by criteria. Each is delivered at most once.
+ *
+ * @remarks
+ * Messages from one node to one agent start in the order in which they were sent, but can finish in any order. A
+ * message can be overtaken if it is larger than 16 KiB, if it is retried, if its connection broke, or if its agent is
+ * moving. The items of a stream arrive in order and exactly once, or the stream fails.
+ *
+ * A relay that stops breaks the calls, casts and streams that go through it. A limit fails only the call or stream that
+ * exceeds it.
+ */
 export interface Messaging {
   /**
    * Sends `message` and resolves with the reply. Rejects with `NOT_DELIVERED`, `REJECTED`, `UNKNOWN_OUTCOME`,

@@ -34,6 +34,13 @@ export interface RegisterOptions {
    * - `eventual`: registers immediately. If two nodes claim the same id, the earlier claim eventually wins.
    * - `strong`: the validators grant the id to one node at a time, even if some nodes are malicious. This needs a
    *   quorum. If the node stops responding, the grant expires with its lease (30 s). If its process exits, it ends at once.
+   *
+   * @remarks
+   * Clocks decide which eventual claim is earlier, so run NTP. A registration from a clock more than 60 s ahead stays
+   * hidden until its time is due. A malicious member can back-date a claim to steal an id.
+   *
+   * A strong id is renewed automatically. When it changes owner, two nodes may answer to it for a moment, and
+   * `record.strong.token` is higher for the new one.
    */
   readonly consistency?: 'eventual' | 'strong';
   /** Only for `consistency: 'strong'`. */
@@ -97,7 +104,17 @@ export interface BatchResult<Custom = Record<string, Value>> {
   )[];
 }
 
-/** Registers agents, and finds them by id or by criteria. Once its mesh has stopped, every method throws `STOPPED`. */
+/**
+ * Registers agents, and finds them by id or by criteria. Once its mesh has stopped, every method throws `STOPPED`.
+ *
+ * @remarks
+ * The registry is eventually consistent. Other nodes normally see a change within milliseconds, but there is no upper
+ * limit. Nodes that have received the same changes show the same agents. The changes of one node arrive in order,
+ * though intermediate values may be skipped. Changes of different nodes have no common order.
+ *
+ * When a call returns, you already see the agents that the answering node had registered. The reply waits up to 1 s for
+ * that. Casts and streams do not wait.
+ */
 export interface Registry<Custom = Record<string, Value>> {
   /**
    * Registers `handler` under `id` on this node. The agent is visible locally when the promise resolves, and on other
@@ -142,6 +159,10 @@ export interface Registry<Custom = Record<string, Value>> {
    * Returns the methods of all matching agents as tools for an LLM. It includes the methods that are described in the
    * metadata, and function handlers that have an `input` schema. The replicas of a kind (`count`, `perZone`,
    * `onEveryNode`) share their tools, unless the criteria name an `id`. Throws like `query`.
+   *
+   * @remarks
+   * A shared tool has the `agent` `KIND@*`, and a call, cast or stream to that id reaches any healthy replica. If you
+   * select by `node`, `zone` or `version`, the tool names the first matching replica instead.
    *
    * @example
    * const tools = mesh.registry.tools({ capabilities: 'research' });

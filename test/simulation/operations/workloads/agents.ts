@@ -1,4 +1,4 @@
-/** Two agents that save notes, one with `merge` and one without. Saves are kept as docs/agents.md says. */
+/** Two agents that save notes, one with `merge` and one without. Saves are kept as `consistency` says. */
 import { type Record, type Risk, seconds } from '../record.ts';
 import type { Payloads } from './payloads.ts';
 import { type Client, patience, type Workload } from './workload.ts';
