@@ -130,7 +130,7 @@ async function leaves(attacker: Attacker): Promise<void> {
   await attacker.stop();
 }
 
-/** What docs/settings.md says of all of it with one liar among four. */
+/** What docs/protocol/shared-entries.md and variables.md promise with one liar among four. */
 async function holds(): Promise<void> {
   await honest.isWell();
   for (const { mesh: node } of honest.nodes) {

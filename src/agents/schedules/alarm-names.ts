@@ -3,7 +3,10 @@
 export const alarmsPrefix = 'quorate/alarms/';
 /** The least name behind those of all alarms. */
 export const behindAlarms = 'quorate/alarms0';
-/** In characters. */
+/**
+ * Characters in the name of an alarm.
+ * @limit Agents
+ */
 export const maxAlarmName = 100;
 /** Has room for the longest id with each of its characters escaped. */
 export const maxAlarmSchedule = 900;

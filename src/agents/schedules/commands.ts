@@ -5,11 +5,21 @@ import { name as anyName, bytes, integer, storedValue, whole } from '../../proto
 import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import { isAlarm, maxAlarmSchedule } from './alarm-names.ts';
 
-/** In characters. The id of a tick's work adds at most 42, and must fit the name of a run or task. */
-export const maxScheduleName = 200;
+/**
+ * Characters in the name of a schedule.
+ * @limit Schedules
+ */
+export const maxScheduleName = 200; // A tick's id adds at most 42, and must fit the name of a run or task.
 export const maxCronLength = 256;
+/**
+ * The shortest interval between the ticks of a schedule.
+ * @limit Schedules
+ */
 export const minEveryMs = 1_000;
-/** The most ticks that are made up for, or that wait for earlier work. */
+/**
+ * Missed ticks that a schedule makes up for, or ticks that wait for earlier work. Older ones do not start.
+ * @limit Schedules
+ */
 export const maxBacklog = 100;
 /** Work that holds up later ticks is reported once it is this old. Before that, it is an ordinary overlap. */
 export const maxOverlapMs = 600_000;

@@ -7,12 +7,26 @@ export type OneOf<Union, Keys extends PropertyKey = Union extends unknown ? keyo
   ? Union & { readonly [Key in Exclude<Keys, keyof Union>]?: undefined }
   : never;
 
-/** When a schedule ticks. */
+/**
+ * When a schedule ticks.
+ *
+ * @remarks
+ * If `cron` restricts both the day of the month and the weekday, either one matches, as in POSIX. An expression that
+ * never matches is refused. So is one from AWS, Quartz or Kubernetes that would mean something else here, such as
+ * `0/15 * * * *` or `rate(5 minutes)`. The error gives the right spelling.
+ *
+ * When daylight saving time skips an hour, a fixed time such as `30 2 * * *` fires as the clocks change. When an hour
+ * repeats, it fires only the first time. An expression with `*` in its time has no ticks in a skipped hour, and fires
+ * both times in a repeated one.
+ */
 export type ScheduleTiming = OneOf<
   | {
-      /** Five fields from minute to weekday, six with seconds first, or a name such as `@daily`. */
+      /**
+       * Five fields from minute to weekday, six with seconds first, or one of `@hourly`, `@daily`, `@weekly`,
+       * `@monthly` and `@yearly`.
+       */
       readonly cron: string;
-      /** An IANA name such as `Europe/Berlin`. Default `UTC`. */
+      /** A name such as `Europe/Berlin`, or an offset such as `+02:00`, but not `EST` or `BST`. Default `UTC`. */
       readonly timeZone?: string | undefined;
     }
   | {
@@ -25,7 +39,19 @@ export type ScheduleTiming = OneOf<
     }
 >;
 
-/** What a tick starts. */
+/**
+ * What a tick starts.
+ *
+ * @remarks
+ * The call of an `agent` is a task in the queue `quorate/schedules`. A validator's node makes the call, with the tick's
+ * id as its idempotency key, and drops the reply. `context.callerNode` is that validator, whichever member set the
+ * schedule, so do not take it as proof of authority.
+ *
+ * - If the agent is absent or rejects the call, it is retried after 1 s, 2 s, 4 s and so on, up to an hour.
+ * - If the handler throws, the tick fails. `quorate tasks retry quorate/schedules ID` tries it again.
+ * - If the outcome is unknown, it is retried with the same key. The handler then runs twice only if the agent has
+ *   restarted or moved, or more than five minutes have passed.
+ */
 export type ScheduleTarget = OneOf<
   | { readonly workflow: string }
   | {
@@ -51,7 +77,7 @@ export interface SchedulePolicy {
    * What happens to ticks that could not start within `graceMs`, for example because the mesh was down.
    * - `latest` (default): the last one starts late, unless a later tick is due.
    * - `skip`: none starts.
-   * - `all`: the last 100 start, oldest first.
+   * - `all`: the last 100 start, oldest first. `overlap` must be `queue` or `allow`.
    */
   readonly missed?: 'latest' | 'skip' | 'all' | undefined;
   /** How late a tick may start without counting as missed. At least 1,000; default 60,000. */
@@ -59,7 +85,7 @@ export interface SchedulePolicy {
   /**
    * What happens to a tick while the work of an earlier one has not ended.
    * - `skip` (default): it does not start.
-   * - `queue` (default with `missed: 'all'`): it waits for its turn, as one of at most 100.
+   * - `queue` (default with `missed: 'all'`): it waits for its turn. Beyond 100, the oldest is skipped.
    * - `allow`: it starts.
    * - `cancel`: it cancels that work, and starts when that has ended.
    */
@@ -69,7 +95,7 @@ export interface SchedulePolicy {
 export type ScheduleDefinition = ScheduleTiming &
   ScheduleTarget &
   SchedulePolicy & {
-    /** The input of each run or task, or the message of each call. */
+    /** The input of each run or task, or the message of each call. At most 64 MiB, encoded. */
     readonly input?: unknown;
   };
 
@@ -93,7 +119,11 @@ export interface ScheduleTick {
 
 export interface ScheduleStatus {
   readonly name: string;
-  /** `stalled`: a tick is due and cannot start; see `problem`. `ended`: no tick is left. */
+  /**
+   * - `stalled`: a tick cannot start, or work that is over ten minutes old holds it up. `problem` and `quorate doctor`
+   *   say why. A refused tick is retried at least once a minute, and `missed` applies to it.
+   * - `ended`: no tick is left. The schedule stays until you delete it.
+   */
   readonly state: 'active' | 'paused' | 'stalled' | 'ended';
   /** With its defaults, and without its input. `at` is a number. */
   readonly definition: ScheduleTiming & ScheduleTarget & SchedulePolicy;
@@ -128,6 +158,10 @@ export interface ListSchedulesOptions extends OrderingOptions {
 /**
  * The validators keep the schedules, so these outlive the process that set them. A name has 1 to 200 characters.
  * All methods reject like other calls to the validators.
+ *
+ * @remarks
+ * While a quorum runs, each tick is started once, or counted as missed or skipped. No tick starts early by the
+ * validators' agreed clock. Other nodes need not run, and send nothing for schedules.
  */
 export interface Schedules {
   /**
@@ -146,7 +180,7 @@ export interface Schedules {
   get(name: string, options?: OrderingOptions): Promise<ScheduleDetails | undefined>;
   /** Yields the schedules by name. It reads a page at a time. */
   list(options?: ListSchedulesOptions): AsyncIterable<ScheduleStatus>;
-  /** Starts no more ticks. Those that fall into the pause are not made up for. Rejects with `NOT_FOUND`. */
+  /** Starts no more ticks. Those in the pause are not made up for, except that of `at`. Rejects with `NOT_FOUND`. */
   pause(name: string, options?: OrderingOptions): Promise<void>;
   /** Rejects with `NOT_FOUND`. */
   resume(name: string, options?: OrderingOptions): Promise<void>;

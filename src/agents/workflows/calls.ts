@@ -27,10 +27,12 @@ export interface Flow {
    */
   readonly signal: AbortSignal;
   /**
-   * Runs a function with side effects, and resolves with its result. Its fields and getters arrive, but no methods, in at most 64
-   * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
-   * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed; its `cause`
-   * is the step's error, with its code, fields and causes.
+   * Runs a function with side effects, and resolves with a copy of its result. The copy has the fields and getters, but
+   * no methods, and may take 64 MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs
+   * again elsewhere, so send `key` or `token` with each write.
+   *
+   * Rejects with `HANDLER_FAILED` when the last attempt has failed. Its `cause` is the step's error, with its name,
+   * code, fields and causes, and is the same on every replay.
    *
    * @example
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
@@ -65,6 +67,10 @@ export interface Flow {
    * that lose are withdrawn: their questions close, and their signals stay for the next `flow.event`. Of a function, that
    * is every wait that it begins before its first `await`. Steps and children that lose go on.
    *
+   * @remarks
+   * `Promise.race` over the promises of `flow` loses no signal either, but leaves the losers open. It cannot see a wait
+   * inside your own async function, so that wait takes the next signal. Pass such a function to `flow.race`.
+   *
    * @example
    * const answer = await flow.race([flow.event('paid'), flow.event('cancelled'), flow.sleep(86_400_000)]);
    */
@@ -87,6 +93,13 @@ export interface Flow {
    * Starts another workflow, and resolves with its result. Rejects like a step. While the child is stuck, it waits. If
    * this run fails or is cancelled, a child that is still running is cancelled and undone first, unless it already
    * existed under the same `id`.
+   *
+   * @remarks
+   * A child that is not awaited goes on after its parent is done. Whatever its `keepMs`, a child is kept until its
+   * parent has ended or has had an hour of running to store the result.
+   *
+   * Rejects if the child is this run, or waits for it through runs on the same node. A cycle across several nodes is
+   * not detected: those runs wait until you cancel one.
    */
   child<T = Value>(workflow: string, input?: unknown, options?: ChildOptions<T>): Promise<T>;
   /**
@@ -111,7 +124,7 @@ export interface ChildOptions<T> {
   readonly id?: string;
   /**
    * How to undo the child if it is done, and this run then fails or is cancelled. With `true` the child undoes its own
-   * steps. A function is like the `undo` of a step. By default a child that is done stays done.
+   * steps, and ends as `cancelled`. A function is like the `undo` of a step. By default a done child stays done.
    */
   readonly undo?: boolean | ((result: T, context: StepContext) => unknown);
 }
@@ -133,11 +146,15 @@ export interface AskOptions extends WaitOptions {
 }
 
 export interface StepOptions<T> {
-  /** Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. Default: none. */
+  /**
+   * Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. The retry waits up
+   * to 5 s for the aborted attempt to end. Default: none.
+   */
   readonly timeoutMs?: number;
   /**
-   * The number of retries. Default 0. An attempt does not count if a rate limit refused it, or if the mesh had no quorum.
-   * A step fails without a retry if it throws a `NonRetryableError`, or if its result cannot be stored.
+   * The number of retries. Default 0. The count and the backoff are kept when the run moves. An attempt does not count
+   * if its process died or stopped, a rate limit refused it, or the mesh had no quorum. A step fails without a retry if
+   * it throws a `NonRetryableError`, or if its result cannot be stored.
    */
   readonly retries?: number;
   /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
@@ -150,7 +167,8 @@ export interface StepOptions<T> {
   readonly input?: unknown;
   /**
    * Undoes the step when the run fails or is cancelled. It receives the step's result, and has the same retry options.
-   * Steps are undone in reverse order.
+   * Steps are undone in reverse order, once none is running. A step that failed is not undone. If `undo` fails for
+   * good, or changed code no longer reaches the step, it is listed as `notUndone`, and the others are still undone.
    */
   readonly undo?: (result: T, context: StepContext) => unknown;
 }
@@ -158,6 +176,11 @@ export interface StepOptions<T> {
 export interface StepContext {
   /**
    * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
+   *
+   * @remarks
+   * Treat it as opaque. It is `order-17/0` for the first call of the run `order-17`. If the id may have been used
+   * before, or the run has continued as new, it has a mark: `order-17~4711/0`. So a key is never reused for other work,
+   * except in an `optimistic` run, or after the restart of a single process that keeps its runs in memory.
    */
   readonly key: string;
   /**

@@ -10,7 +10,10 @@ import { accepted } from './journal/refusals.ts';
 export type Page = v.InferOutput<typeof entriesSchema>;
 export type ReadPage = (query: Sent & { readonly after?: number; readonly last?: number }) => Promise<Page>;
 
-/** The most bytes of values that a history or a list of steps holds in memory. */
+/**
+ * The values that `run.history()` or `run.steps()` returns. For further values, it gives only their size.
+ * @limit Workflows
+ */
 export const maxListedBytes = 16 << 20;
 const maxReadings = 3;
 

@@ -9,7 +9,10 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import type { Entry, Written } from './journal/commands.ts';
 
-/** The most results that the code has received, and that a crash can lose. */
+/**
+ * Finished steps of an optimistic run whose results are not stored yet, and which a crash can therefore repeat.
+ * @limit Workflows
+ */
 export const maxUnstored = 32;
 
 export type Outcome = Extract<Written, { kind: 'done' | 'failed' }>;

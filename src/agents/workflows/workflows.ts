@@ -10,6 +10,27 @@ import type { Value } from '../../base/value.ts';
 import type { Approval, Flow } from './calls.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 
+/**
+ * Defines, starts and finds workflow runs.
+ *
+ * @remarks
+ * One node at a time owns a run, under a 10 s lease that covers all its runs. The journal refuses results from a former
+ * owner. A node that cannot reach a quorum for 9 s aborts its steps. If one finishes anyway, its result counts,
+ * provided that the node regains the run before another node has done that step.
+ *
+ * Open runs must fit in memory: each is a suspended function in its owner's process, even while it sleeps. Ended runs,
+ * and runs whose workflow no process defines, are only on disk.
+ *
+ * A run fails once 16 processes in a row have died while executing it. Its error names the step, and has
+ * `data.reason: 'crashes'`. Waiting and graceful stops do not count. Your process manager must restart crashed
+ * processes and end hung ones, because it is the next process that fails the run.
+ *
+ * When the storage is full, `start` and `signal` reject with `LIMIT_EXCEEDED`, and open runs continue on a reserve. If
+ * that is used up too, they become `stuck`, and `approve`, `pause` and `resume` reject. Cancelling, undoing and
+ * deleting still work. Free some space or raise the quota, and then call `resume`.
+ *
+ * Every member can read journals, send any signal or command to a run, and take over runs by defining their workflow.
+ */
 export interface Workflows {
   /**
    * Registers a workflow in this process. The process then executes its share of the runs, including those that another
@@ -54,7 +75,8 @@ export interface WorkflowOptions {
    * The version of the code. Increase it when you change the steps. An integer of at least 1; default 1.
    *
    * A new run uses the latest version of the node that starts it. If that node does not define the workflow, the run
-   * uses the latest version of most nodes. A run continues only on nodes that define its version.
+   * uses the latest version of most nodes. A run continues only on nodes that define its version, so set `since`, or
+   * keep the old definition beside the new one until its runs have ended.
    */
   readonly version?: number;
   /**
@@ -69,18 +91,30 @@ export interface WorkflowOptions {
    */
   readonly concurrency?: number;
   /**
-   * How long a run is kept after it has ended, in milliseconds: at least 1,000, or `Infinity`. By default it is kept for
-   * a week, or less when storage is short. A time that you choose is never shortened.
+   * How long a run and its history are kept after it has ended, in milliseconds: at least 1,000, or `Infinity`. The
+   * default is a week, and shrinks to as little as a minute when storage is short. A time that you choose is never
+   * shortened. The definition that last executed the run counts, so a run that no process ever took has the default.
    */
   readonly keepMs?: number;
   /**
    * Lets the code go on before the result of a step is stored. After a crash, up to 32 steps that it had gone past run
    * again, and may have other results. Waits, children, steps with `undo` and the end stay safe. Default `false`.
+   *
+   * @remarks
+   * A step's `key` names its position, so after a crash it may be reused for different work. `pause` and `cancel` may
+   * take effect up to 32 steps late.
+   *
+   * All earlier results are stored before a question shows, a wait ends, a child or a step with `undo` begins, or the
+   * run is done. In TypeScript, a step also waits for them before it starts, signals, approves or cancels a run.
+   *
+   * A step still waits for its own result to be stored if it has `undo`, fails, returns more than 32 KiB, or ends while
+   * another call is open. So do the first 33 steps after a crash, and all steps until every validator supports this.
    */
   readonly optimistic?: boolean;
   /**
    * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
-   * and their runs then go on with the new code, or on another node. Default `false`.
+   * and their runs then go on with the new code, or on another node. The new code must make the same calls as far as
+   * the runs have come. Default `false`.
    */
   readonly replace?: boolean;
 }
@@ -95,8 +129,8 @@ export interface Workflow<Input, Result> extends AsyncDisposable {
       : [input: Input, options?: StartRunOptions]
   ): Promise<WorkflowRun<Result>>;
   /**
-   * Removes the definition from this process. Resolves when its running steps have finished. Its runs move to other
-   * nodes, or wait for the next `define`. Does nothing if the definition was replaced.
+   * Removes the definition from this process. Resolves when its running steps have finished, so do not await it inside
+   * one. Its runs move to other nodes, or wait for the next `define`. Does nothing if the definition was replaced.
    */
   dispose(): Promise<void>;
 }
@@ -136,7 +170,7 @@ export interface RunStatusOptions extends WaitLimits {
 export interface RerunOptions extends WaitLimits {
   /**
    * The first step to run again: its name, or its number counted from 1. Default: where the run is stuck, or else the
-   * first step that failed or was undone.
+   * first step that failed or was undone, or the wait whose timeout or denial failed the run.
    */
   readonly from?: string | number | undefined;
   /** The id of the new run. Default: as for `start`. Repeating the call with the same id returns the same run. */
@@ -160,11 +194,10 @@ export interface WorkflowRun<Result = Value> {
   /**
    * Resolves with the return value of the workflow. By default it waits until the run ends or `signal` aborts.
    *
-   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. Its `cause`
-   * is what the workflow threw. If the run is
-   * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed), `WORKFLOW_FAILED` (a step keeps crashing its
-   * process) or `LIMIT_EXCEEDED` (the storage is full).
-   * Rejects with `TIMED_OUT` after `timeoutMs`.
+   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. Its `cause` is what
+   * the workflow threw. If the run is `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed) or
+   * `LIMIT_EXCEEDED` (the storage is full). Rejects with `TIMED_OUT` after `timeoutMs`. If no node defines the
+   * workflow, that error says so, and a warning is logged after 10 s.
    */
   result(options?: WaitLimits): Promise<Result>;
   status(options?: RunStatusOptions): Promise<WorkflowStatus>;
@@ -204,6 +237,15 @@ export interface WorkflowRun<Result = Value> {
    *
    * Throws `NOT_PERMITTED` if a step before `from` was undone, and `NOT_FOUND` if the run has no such step.
    *
+   * @remarks
+   * - All steps from `from` on run again with new keys, even those that succeeded. So does an earlier call that failed
+   *   only after one of them had ended. Approvals and signals from there on are needed again.
+   * - `flow.child` starts new children. A child with an `id` of your own is reused if it is done. If it failed or was
+   *   cancelled, a new child takes its id, and its history is dropped.
+   * - If the code before `from` has changed, the new run becomes `stuck`. `flow.now` begins at the time of the rerun.
+   * - A stuck original passes on its unread signals, and its open children are cancelled.
+   * - A child that its parent still depends on cannot be rerun. Resume it, or rerun the parent.
+   *
    * @example
    * const again = await mesh.workflows.get('release-2.0.0').rerun({ from: 'publish' });
    */
@@ -215,8 +257,10 @@ export interface WorkflowRun<Result = Value> {
   signal(event: string, value?: unknown, options?: WaitLimits): Promise<void>;
   /**
    * Answers a `flow.approve`. Pass the wait that the person has seen, or its id. A name alone answers only the first
-   * question that the run asks under that name. Throws `NOT_FOUND` if the question is not open; `data.waits` then lists
-   * the open ones.
+   * question that the run asks under that name, even across `continueAsNew`.
+   *
+   * Throws `NOT_FOUND` if the question is not open, with the open ones in `data.waits`. `data.reason` is `closed` if it
+   * was answered, timed out or was withdrawn, and `asked-again` if the name belongs to an earlier question.
    *
    * @example
    * const [wait] = (await run.status()).waitsFor;
@@ -236,8 +280,8 @@ export interface WorkflowStatus {
   readonly version: number | undefined;
   /**
    * - `waiting`: no live node defines this workflow in this version. The call of a durable method waits for its turn.
-   * - `stuck`: the code does not match the journal, 16 processes in a row exited during one step, or there is no room
-   *   for a result. `result` reports which. Fix the cause, and call `resume`.
+   * - `stuck`: the code does not match the journal, or there is no room for a result. Fix that, and call `resume`.
+   * - `running`: a node executes the run, or it waits for a time, a signal, a person or a child, even a stuck one.
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';

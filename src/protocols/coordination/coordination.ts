@@ -21,6 +21,29 @@ export type PrimitiveMethods = {
   ? All
   : never;
 
+/**
+ * Locks, elections, task queues, maps, votes and other state that has one value in the whole mesh.
+ *
+ * @remarks
+ * All honest validators run the same commands in the same order, each at most once. Commands and reads are
+ * linearizable, unless a read asks for `consistency: 'local'`. A result survives a crash of all validators, unless
+ * `coordination.durable` is false. Watches see events in the order of the commands, and get the latest state if they
+ * miss some.
+ *
+ * Operations are available while a quorum of validators can reach each other, and their clocks differ by less than 5 s.
+ * Without a quorum, nothing is granted or revoked, but holders see their own leases expire. Expired leases are released
+ * as soon as the quorum is back.
+ *
+ * These guarantees hold while at most `f` validators are malicious. With more, none holds, and the mesh may not notice.
+ * With `f: 0`, one validator that is malicious or has lost its log can make two halves of the mesh decide separately.
+ *
+ * Every member can read everything here, except sealed bids before bidding is over. A node can vote, bid and arrive
+ * only for its own agents. It can invent agents, though, so name the participants where that matters.
+ *
+ * Auctions, strong ids, strict rate limits, budgets and your state machines are kept in the validators' memory, each
+ * within its own limit. When one is full, you can still read, renew, release and delete, and the others keep working.
+ * Everything else is limited by the storage quota.
+ */
 export interface Coordination extends PrimitiveMethods {
   /** Lists the validators, reports their health, and changes them. */
   readonly validators: Validators;

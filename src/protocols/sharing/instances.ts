@@ -2,8 +2,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../base/errors.ts';
 
-/** The maximum number of instances of one kind. Each shared instance costs an entry, and a timer while in use. */
-const maxInstances = 1_000;
+/**
+ * Variables, breakers, rate limiters or monitors of one node, each counted separately. More are refused with
+ * `LIMIT_EXCEEDED`.
+ * @limit Settings
+ */
+const maxInstances = 1_000; // Each shared instance costs an entry, and a timer while in use.
 
 export class Instances<Instance> {
   readonly #kind: string;

@@ -21,7 +21,14 @@ import type {
   VariableOptions,
 } from './variable-options.ts';
 
-/** The message that an affected agent receives. */
+/**
+ * The message that an affected agent receives.
+ *
+ * @remarks
+ * Notices arrive at least once, in order. If the handler throws, the notice is repeated after 0.1 to 10 s. An old value
+ * may arrive again when another node takes over, but the last notice has the current value, within a second or two. Do
+ * not ignore a notice with a lower `version`, because the clocks of two nodes can differ.
+ */
 export interface VariableNotice<T = Value> {
   readonly variable: string;
   readonly value: T;
@@ -32,7 +39,7 @@ export interface VariableNotice<T = Value> {
   readonly version: number;
   /** True if the value was agreed through the validators (`coordinate`, or `sync: 'strong'`). */
   readonly agreed: boolean;
-  /** The number of changes skipped before this one because the agent was too slow. Usually 0. */
+  /** How many changes were skipped before this one: over 1,000 were queued, or the handler failed ten times. */
   readonly skipped: number;
 }
 
@@ -94,7 +101,17 @@ export interface VariableExplanation<T> {
 export type VariableKind = (typeof variableKinds)[number];
 export const variableKinds = ['float', 'integer', 'boolean', 'choice', 'composite'] as const;
 
-/** This node's handle on a variable. Create it once and keep it; reading it is as cheap as reading a field. */
+/**
+ * This node's handle on a variable. Create it once and keep it; reading it is as cheap as reading a field.
+ *
+ * @remarks
+ * A contribution counts until its node withdraws it, stops or becomes unreachable. After a burst of 200 changes, a node
+ * sends ten a second. Other nodes may then miss intermediate values, but not the last one.
+ *
+ * If nodes define the variable differently, the definition that most nodes use wins, or the earliest in a tie. A node
+ * that starts later learns of an agreed value from any node that knows it. With `sync: 'strong'`, it always asks the
+ * validators.
+ */
 export interface Variable<T> extends Disposable {
   readonly name: string;
   readonly kind: VariableKind;
@@ -146,6 +163,7 @@ export interface Variable<T> extends Disposable {
    * Sets one value for all nodes through the validators, as a compare-and-set if `ifVersion` is given.
    * Earlier contributions no longer count; later ones do.
    * Resolves when all affected agents have acknowledged, or at the timeout with a list of those that have not.
+   * The value is set in either case.
    *
    * Throws `CONFLICT`, `OUT_OF_RANGE`, `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`,
    * `DEFINITION_CONFLICT`, `STOPPED`.

@@ -5,9 +5,15 @@ import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { maxNameLength, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
 
-/** Maximum number of calls in one run: steps, sleeps, waits and child runs. */
+/**
+ * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
+ * @limit Workflows
+ */
 export const maxCalls = 1_000_000;
-/** Maximum number of workflows that one node can serve. Each version counts separately. */
+/**
+ * Workflows that one process defines, counting each version. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Workflows
+ */
 export const maxServed = 100;
 /** Maximum length of a node's name, in characters. */
 export const maxNodeName = 80;

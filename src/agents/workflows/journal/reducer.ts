@@ -56,10 +56,10 @@ import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
 /**
- * Maximum number of buffered signals per node and run. There is no limit across nodes, because a few nodes could then
- * exhaust it for the others.
+ * Unread signals from one node to one run. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Workflows
  */
-const maxSignals = 1_000;
+const maxSignals = 1_000; // Not across nodes, because a few could then exhaust it for the others.
 /** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */

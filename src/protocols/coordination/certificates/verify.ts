@@ -92,6 +92,11 @@ export type CertificateProblem =
  * Throws `CERTIFICATE_INVALID` with a `reason` if it proves nothing. Throws `INVALID_ARGUMENT` or `INVALID_OPTIONS` if
  * `trust` is not a valid group.
  *
+ * @remarks
+ * At least one honest validator has signed a valid certificate, provided that you got the mesh's first validators from
+ * a source that you trust. The stolen keys of `f` + 1 former validators can forge certificates for the epochs in which
+ * they served, so compare `epoch` if that matters. A certificate does not prove that a strong id still has its owner.
+ *
  * @example
  * const certificate = decodeCertificate(await readFile('decision.cert'));
  * const { statement, signers } = verifyCertificate(certificate, { mesh: 'prod', validators: founders, f: 1 });

@@ -45,7 +45,7 @@ export interface BreakerOptions {
   readonly slowCallMs?: number | undefined;
   /** The nodes that share the breaker. Default `'cluster'`. */
   readonly scope?: Scope | undefined;
-  /** Agents to try, in order, while the breaker is open. */
+  /** Agents to try in order while the breaker is open, until one accepts the call. Its failure is final. */
   readonly fallbackAgents?: readonly AgentId[] | undefined;
   /**
    * Decides how a call counts. `error` is undefined if the call succeeded.
@@ -106,6 +106,13 @@ export interface BreakerCall extends Disposable {
  * Protects the calls that this node sends, until it is disposed of.
  * `state`, `reset` and `trip` throw `INVALID_ARGUMENT` for an agent that the breaker does not protect.
  * `reset` and `trip` throw `STOPPED` after disposal.
+ *
+ * @remarks
+ * A successful probe closes the breaker on all nodes. Probes are real calls, so recovery takes longer with few calls.
+ * Each side of a partition sends its own probe, and so may nodes whose clocks differ by more than 250 ms.
+ *
+ * Up to `membership.liars` malicious nodes cannot open a breaker for others. They can waste probes, and close it
+ * briefly once in each recovery time. If you trust all nodes, `liars: 0` lets one caller open it for all.
  */
 export interface CircuitBreaker extends Disposable {
   readonly id: string;

@@ -77,7 +77,10 @@ export function differenceOf(here: SharedConfig, there: SharedConfig): string {
 /** Returns the key under which nodes publish pauses of a limit. */
 export const pauseKey = (id: string): string => `pause/${part(id)}`;
 
-/** The maximum length of a pause. */
+/**
+ * The pause of a rate limiter. A longer one is shortened.
+ * @limit Settings
+ */
 export const maxPauseMs = 24 * 60 * 60_000;
 
 /** A pause or resume published by a node, in wall-clock milliseconds. */

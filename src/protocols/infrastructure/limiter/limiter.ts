@@ -21,11 +21,24 @@ export interface RateLimiterOptions {
    * How many tokens the whole mesh may use per period, for each key. The validators keep the count, even while all
    * nodes that use the limit are stopped. A request waits a few milliseconds for their response.
    * Usage beyond a reservation is counted too, and may exceed the total.
+   *
+   * @remarks
+   * Without `strict`, each side of a partition can exceed the total by 5 %, and requests may continue briefly while the
+   * validators do not answer. In both modes, calls that run for over a minute without a quorum can exceed it.
+   *
+   * The reservations of a dead process are released when its node restarts, or after a minute. Its running calls, and
+   * what it settled in its last 0.25 s, are not counted. A clean stop charges unsettled reservations in full.
    */
   readonly total?: number | undefined;
   /** The period of `total`. Default `day`. */
   readonly per?: 'hour' | 'day' | 'month' | undefined;
-  /** The time zone in which the periods of `total` begin, such as `America/Los_Angeles`. Default UTC. */
+  /**
+   * The time zone in which the periods of `total` begin, such as `America/Los_Angeles`. Default UTC.
+   *
+   * @remarks
+   * If you change it, the current period keeps its end and what was spent. Nodes that name different zones share one
+   * count, and report a conflict.
+   */
   readonly timeZone?: string | undefined;
   /** The nodes that share the limit. Default `'cluster'`, which `total` and `strict` require. */
   readonly scope?: Scope | undefined;
@@ -42,7 +55,10 @@ export interface RateLimiterOptions {
    * If you call `tryAcquire` yourself, pass the key there instead.
    */
   readonly key?: ((call: { readonly agent: AgentId; readonly method: string }) => string) | undefined;
-  /** The maximum number of keys per node. The least recently used key is evicted. Default 10,000. */
+  /**
+   * The maximum number of keys per node. The least recently used key is evicted, so a caller that cycles through more
+   * keys is hardly limited. Default 10,000.
+   */
   readonly maxKeys?: number | undefined;
   /** Limits calls to this agent, or to all agents that match. Default: none; you call the limiter yourself. */
   readonly agent?: AgentId | Criteria | undefined;
@@ -58,6 +74,11 @@ export interface RateLimiterOptions {
    * Uses quotas from the validators instead of shares. The limit then holds in every second of agreed time, even
    * with partitions or malicious nodes, but needs a quorum.
    * Reservations never exceed `total`; without `strict` they may exceed it by 5 %. Default false.
+   *
+   * @remarks
+   * No second admits more than `requestsPerSecond` + `burst`. Quotas expire within 0.25 s, so part of the rate may go
+   * unused, and `settle` returns no tokens to the rate. The first node to use the limit sets its rate. Nodes with
+   * another rate get `CONFLICT` until the limit has been idle for a minute and its burst has refilled.
    */
   readonly strict?: boolean | undefined;
 }
@@ -128,7 +149,20 @@ export interface Reservation extends Disposable {
   [Symbol.dispose](): void;
 }
 
-/** This node's handle on a rate limit. Disposing of it releases this node's share to the other nodes. */
+/**
+ * This node's handle on a rate limit. Disposing of it releases this node's share to the other nodes.
+ *
+ * @remarks
+ * Without `strict`, each node decides alone within its share of the rate and of the burst. Shares follow demand within
+ * a second or two. In any second, the mesh admits at most `requestsPerSecond` + `burst` + 5 %. If there are more nodes
+ * than `burst`, their number replaces it in that sum.
+ *
+ * A node that joins a limit in use admits nothing for 0.25 s. The share of a killed process is freed almost at once,
+ * but a node that only stops answering keeps its share for 30 s. So the sides of a partition stay within the limit
+ * together for 30 s. After that, each side can use all of it.
+ *
+ * Any member can exceed its own share, use up a total, or pause the limit.
+ */
 export interface RateLimiter extends Disposable {
   readonly id: string;
   /**
@@ -183,6 +217,10 @@ export interface RateLimiter extends Disposable {
    * Blocks all requests in the limit's scope, for example because an API asked callers to back off.
    * Accepts milliseconds, a date, or the value of a `Retry-After` header; text that is not a time is ignored.
    * The longest pause applies, up to one day. Throws `INVALID_ARGUMENT`, `STOPPED`.
+   *
+   * @remarks
+   * A pause outlasts the node that made it, but nodes that start after that node has died do not learn of it. To end a
+   * malicious node's pause, exclude the node, and then dispose of the limiter everywhere and create it again.
    *
    * @example
    * if (response.status === 429) limiter.pause(response.headers.get('retry-after') ?? 1_000);

@@ -28,6 +28,7 @@ export const builtInMetrics = [
 
 /**
  * How measurements are combined. Percentiles have a relative error of at most 1 %.
+ * `min`, `max` and `count` are exact.
  * `rate` is measurements per second over the window, or since a node created the monitor if that is shorter.
  */
 export type Aggregation = (typeof aggregations)[number];
@@ -60,7 +61,13 @@ export interface MonitorOptions {
   readonly minSamples?: number | undefined;
   /** Default `'cluster'`. */
   readonly scope?: Scope | undefined;
-  /** Agents to call with each alert, once per level change in the whole scope. The default method is `alert`. */
+  /**
+   * Agents to call with each alert, once per level change in the whole scope. The default method is `alert`.
+   *
+   * @remarks
+   * A call is retried for about a minute. When a node dies, or during a partition, an agent may be called twice with
+   * the same `incident` and `level`.
+   */
   readonly notify?: { readonly agents: readonly AgentId[]; readonly method?: string | undefined } | undefined;
 }
 
@@ -100,7 +107,16 @@ export interface MonitorStatus {
   readonly conflict: string | undefined;
 }
 
-/** Collects measurements and raises alerts until it is disposed of. */
+/**
+ * Collects measurements and raises alerts until it is disposed of.
+ *
+ * @remarks
+ * A node sees its own measurements at once, and those of others twenty times per window, or less often in a large mesh.
+ * A brief change of level may be missed. After a partition, a node may see an incident end and begin again.
+ *
+ * In percentiles, the busiest node gets no more weight than the second busiest, because it may be malicious.
+ * `membership.liars: 0` weights all measurements equally. Malicious nodes can still raise a false alert or hide one.
+ */
 export interface Monitor extends Disposable {
   readonly id: string;
   /** Adds a measurement, even to a built-in metric. Throws `INVALID_ARGUMENT` unless `value` is a finite number. */

@@ -15,8 +15,11 @@ import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { CompositeOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 
-/** Half of the maximum entry size, which leaves room for the rest of a contribution. */
-const maxCompositeBytes = 16 * 1024;
+/**
+ * The value of a composite variable. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Settings
+ */
+const maxCompositeBytes = 16 * 1024; // Half of an entry, which leaves room for the rest of a contribution.
 const maxIssues = 10;
 const maxConstraints = 100;
 

@@ -59,7 +59,7 @@ describe('aggregates over nodes', () => {
     );
   });
 
-  // docs/settings.md states these figures.
+  // docs/protocol/shared-entries.md states these figures.
   test.each([
     { n: 10, k: 1, p50: [44.5, 55.5], p95: [94.5, 100] },
     { n: 10, k: 2, p50: [37.5, 62.5], p95: [93.8, 100] },

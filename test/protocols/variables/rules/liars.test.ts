@@ -1,4 +1,4 @@
-/** How far k of ten nodes that lie within the bounds move what all show, for each rule. The table of docs/settings.md is this one. */
+/** How far k malicious nodes of ten move a variable, for each rule: the table in docs/protocol/variables.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -50,7 +50,7 @@ const table = rules.map((rule) => {
 });
 
 it('the documents say what was measured', () => {
-  const document = readFileSync(join(import.meta.dirname, '../../../../docs/settings.md'), 'utf8');
+  const document = readFileSync(join(import.meta.dirname, '../../../../docs/protocol/variables.md'), 'utf8');
   for (const row of table) expect(document).toContain(row);
 });
 

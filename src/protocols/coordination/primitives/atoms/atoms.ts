@@ -68,8 +68,8 @@ export type MapChange<V> = {
   readonly key: string;
   readonly version: number;
   /**
-   * True if earlier changes may have been skipped, because a connection was lost or the reader was slow. This is then
-   * the latest state of the key. False if no change of this key was skipped.
+   * True if earlier changes may have been skipped, because a connection was lost, the reader was slow, or a large value
+   * was replaced before it was loaded. This is then the latest state of the key.
    */
   readonly skipped: boolean;
 } & ({ readonly deleted: false; readonly value: V } | { readonly deleted: true; readonly value: undefined });

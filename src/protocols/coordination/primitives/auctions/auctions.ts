@@ -4,8 +4,6 @@
  *
  * Amounts are integers in the smallest unit (cents, tokens, milliseconds of a GPU), from 0 to 2^53 − 1. Ties and second
  * prices must be identical on every node and in every language, which fractions cannot guarantee.
- *
- * An auction moves no money and takes no deposit. The result names the winner, and the bidders that did not reveal.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
@@ -134,6 +132,14 @@ export type AuctionTerms = (
 
 type Agreed<Options> = Required<Omit<Options, keyof CommonOptions>>;
 
+/**
+ * Decides which agent gets a resource, and at what price. Amounts are whole numbers, and no money is moved.
+ *
+ * @remarks
+ * Sealed bids are secret until bidding is over, even from the validators. A bidder that does not reveal its bid is
+ * excluded. With `sealedBidSecondPrice`, colluding bidders can exploit that, so penalise the `unrevealed` bidders in
+ * your application. A malicious validator can influence the order of last-moment bids.
+ */
 export interface Auction {
   readonly id: string;
   readonly terms: AuctionTerms;

@@ -2,16 +2,36 @@
  * Limits of auctions. They are constants because all replicas must agree. Every reply fits well into `maxAnswerBytes`.
  */
 
-/** Maximum number of unfinished auctions, in total and per opening node. Guesses: more would bloat snapshots. */
-export const maxOpen = 1_000;
+/**
+ * Open auctions in the mesh. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
+export const maxOpen = 1_000; // A guess: more would bloat snapshots.
+/**
+ * Open auctions of one node. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 export const maxOpenPerNode = 100;
-/** Maximum number of finished auctions kept, in total and per opening node, and their retention in milliseconds. */
+/**
+ * Finished auctions that the mesh keeps.
+ * @limit Coordination
+ */
 export const maxFinished = 1_000;
+/**
+ * Finished auctions that are kept for one node.
+ * @limit Coordination
+ */
 export const maxFinishedPerNode = 100;
 export const keepFinishedMs = 3_600_000;
-/** Maximum number of bidders in one auction. */
+/**
+ * Bidders in one auction.
+ * @limit Coordination
+ */
 export const maxBidders = 256;
-/** Maximum number of bidders per node in an auction open to all, so that one node cannot crowd out the others. */
+/**
+ * Bidders from one node in an auction that is open to all, so that it cannot crowd out the others.
+ * @limit Coordination
+ */
 export const maxBiddersPerNode = 16;
 /** Maximum total size of the bidders' names in one auction, in bytes. */
 export const maxNamesBytes = 16_384;

@@ -89,6 +89,14 @@ export interface ArriveOptions extends OrderingOptions {
   readonly as?: string;
 }
 
+/**
+ * Makes participants wait until all have arrived. It can be used again, and each round is called a generation.
+ *
+ * @remarks
+ * Register the agents before you create the barrier, because any node can arrive under a name that it has not seen in
+ * the registry. When an agent moves, an arrival from its former node stops counting once the validators have confirmed
+ * the move. A node does not arrive while its registry disagrees with them, so `arrive` can time out.
+ */
 export interface Barrier {
   readonly id: string;
   /**

@@ -7,6 +7,10 @@ import { maxNameLength } from '../../machine/limits.ts';
 import { whole } from '../../machine/shapes.ts';
 import type { BarrierOptions } from './barrier.ts';
 
+/**
+ * Participants in a barrier. More are refused with `INVALID_ARGUMENT`.
+ * @limit Coordination
+ */
 export const maxParticipants = 1_024;
 /** Maximum total size of the participants' names, in UTF-8 bytes. The list must fit into one reply. */
 const maxNamesBytes = 24 * 1024;

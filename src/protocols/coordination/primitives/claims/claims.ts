@@ -22,6 +22,11 @@ export interface Claims {
    * Also rejects with `LIMIT_EXCEEDED`, `INVALID_ARGUMENT`, the reason of `signal`, or the errors of any command
    * (`NO_QUORUM`, `UNKNOWN_OUTCOME` …).
    *
+   * @remarks
+   * Claims are advisory, and are granted as a whole. A waiting claim blocks later claims on the same paths, unless
+   * their owner holds paths that it needs, which would be a deadlock. The claims of a process that has exited are
+   * released when a validator notices.
+   *
    * @example
    * await using claim = await mesh.coordination.claim(['src/auth', 'port:3000'], { purpose: 'rewrite the login' });
    */

@@ -8,6 +8,10 @@ import { maxClaimBytes } from './path-set.ts';
 /** The longest time that a waiter stays queued without repeating its request. */
 export const maxWaitMs = 60_000;
 export const maxPermits = 1_000_000;
+/**
+ * The value of a leader. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Coordination
+ */
 export const maxLeaderValueBytes = 2_048;
 /** The most holders, and the most waiters, listed for one name. */
 export const maxListed = 100;

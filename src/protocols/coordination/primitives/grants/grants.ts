@@ -19,6 +19,17 @@ export interface Grants {
    * election uses the name. Also rejects with `LIMIT_EXCEEDED`, `INVALID_ARGUMENT`, the reason of `signal`, or the
    * errors of any command (`NO_QUORUM`, `UNKNOWN_OUTCOME` …).
    *
+   * @remarks
+   * Locks are not reentrant, and nobody can take one from its holder. To free a lock, end the process that holds it,
+   * and wait for the lease to expire. `quorate lock show` names its node, and `quorate members end NODE` on that
+   * machine ends it.
+   *
+   * A waiter whose process has exited leaves the queue when a validator notices. One that hangs or is cut off leaves it
+   * within 30 s, and can delay the next holder by 5 s.
+   *
+   * A restarted node does not wait for its own old locks. Its first request for a lock, permit or leadership releases
+   * all that its previous process held or waited for. Writes of that process may still arrive, so check the token.
+   *
    * @example
    * await using lock = await mesh.coordination.lock('reports/today');
    * await store.write(report, { token: lock.token, signal: lock.signal });

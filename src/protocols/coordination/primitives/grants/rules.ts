@@ -31,9 +31,17 @@ import { type EndingOf, GrantQueries, holderOf } from './queries.ts';
 import { type Reason, refused, tooMany } from './refusals.ts';
 import { type Grant, type GrantStore, type NodeUsage, newResource, type Resource } from './store.ts';
 
-/** A command may compare a claim with all others, so these bound its time. Guesses. */
+/**
+ * Claims on paths that one node has. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 const maxPathClaimsPerNode = 512;
+/**
+ * Waiting claims of one node. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 const maxPathWaitersPerNode = 64;
+/** A command may compare a claim with all others, so these and the two above bound its time. Guesses. */
 const maxPatternSizePerNode = 2_048;
 const maxPatternSize = 131_072;
 

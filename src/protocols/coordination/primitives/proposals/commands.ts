@@ -5,6 +5,10 @@ import type { Value } from '../../../../base/value.ts';
 import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes, name, trace, whole } from '../../machine/shapes.ts';
 
+/**
+ * Participants in a vote. More are refused with `INVALID_ARGUMENT`.
+ * @limit Coordination
+ */
 export const maxParticipants = 256;
 export const maxZones = 64;
 export const maxWeight = 1_000_000;
@@ -17,7 +21,10 @@ export const maxReasonLength = 128;
  */
 const votesBytes = 32 * 1024;
 export const voteBytes = (participants: number): number => Math.floor(votesBytes / participants);
-/** How long a decision is kept while there is space, in agreed time. */
+/**
+ * How long the decision of a vote is kept, unless storage is short.
+ * @limit Coordination
+ */
 export const keepDecidedMs = 600_000;
 /** Number of ids in one reply to `list`. */
 export const pageSize = 100;

@@ -16,7 +16,8 @@ import type { InScope, OrderingOptions } from '../../client/ordering.ts';
  * | `{ weighted: w }` | weight w or more |
  * | `{ byzantine: f }` | ⌊(n + f) / 2⌋ + 1 of the n participants, where n ≥ 3f + 1 |
  *
- * With `byzantine`, two values can never both meet the rule, even if f participants are malicious.
+ * With `byzantine`, two values can never both meet the rule, even if f participants are malicious. This f is
+ * unrelated to the `f` of the validators. Votes are final, and a missing vote counts neither for nor against.
  */
 export type DecisionRule =
   | 'majority'
@@ -191,7 +192,7 @@ export interface Proposals {
   ): Promise<readonly Proposal[]>;
   /**
    * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
-   * are kept for ten minutes, or less if storage is short.
+   * are kept for ten minutes, or for one minute above 75 % of the storage quota.
    *
    * Throws `NOT_FOUND` (unknown or no longer stored), `NOT_SETTLED` (still open after `timeoutMs`), or `NO_QUORUM`.
    */

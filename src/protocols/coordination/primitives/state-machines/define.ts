@@ -24,9 +24,15 @@ import type {
 
 /** The share of a snapshot for all state machines together, in bytes. */
 export const machinesShare = 32 << 20;
-/** The approximate maximum size of a plain-data state, in bytes. */
+/**
+ * The approximate size of the state of your state machines, each and together. More is refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 export const maxPlainBytes = 16 * 1024 * 1024;
-/** The maximum encoded size of the result of `submit` or `query`. */
+/**
+ * The result of your state machine's `submit` or `query`. More fails with `HANDLER_FAILED`.
+ * @limit Coordination
+ */
 const maxResultBytes = 64 * 1024;
 const maxMessageLength = 1_024;
 

@@ -22,7 +22,10 @@ import { machinesShare, maxPlainBytes } from './define.ts';
 import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
-/** The most machines per group, and the most definitions per validator. */
+/**
+ * Your state machines in the mesh, and their definitions on one validator.
+ * @limit Coordination
+ */
 export const maxMachines = 64;
 /** Reserved: see `migrate/format-machine.ts`. */
 export const formatMachineName = 'quorate.format';

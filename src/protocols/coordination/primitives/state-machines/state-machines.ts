@@ -45,6 +45,13 @@ export interface Step<State, Result> {
  *
  * If clients choose the keys of a Map, use strings: numbers can be chosen to collide, which makes the Map slow.
  * A plain state rejects a Map with colliding keys beyond about a thousand entries.
+ *
+ * @remarks
+ * Pass the same definitions as `coordination.machines` to every validator, and run the same version of Quorate on all.
+ * A validator that computes a different result logs an error and adopts the state of the others. If no quorum agrees on
+ * the state, the validators stop.
+ *
+ * Keep the state to a few megabytes. Each validator writes it whole every 128 batches, and decides nothing meanwhile.
  */
 export interface StateMachineOptions<
   State,

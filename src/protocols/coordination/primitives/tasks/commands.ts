@@ -8,19 +8,35 @@ import { maxThrownBytes } from '../../../../base/thrown.ts';
 import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
 import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
 
-/** Maximum encoded size of a progress note or of an answer to a question. */
+/**
+ * A task's note, or the answer to its question. More is refused with `PAYLOAD_TOO_LARGE`.
+ * @limit Tasks
+ */
 export const maxNoteBytes = 4_096;
 export const maxCriteriaBytes = 1_024;
-/** Maximum length of a question or an error message, in characters. Longer error messages are truncated. */
+/**
+ * Characters in a task's question or error message. A longer error message is truncated.
+ * @limit Tasks
+ */
 export const maxTextLength = 1_000;
-/** Maximum number of answers that a task keeps for its next worker. A note or a failed attempt drops them. */
+/**
+ * Questions that a task asks between two progress notes. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Tasks
+ */
 export const maxQuestions = 1_000;
 /** The same for workers that find answers by their wording (`askByWording`). */
 export const maxWordedQuestions = 8;
 /** Maximum number of questions in one list of open questions. */
 export const maxPageQuestions = 64;
-/** Maximum number of dependencies of one task. */
+/**
+ * Dependencies of one task. More are refused with `INVALID_ARGUMENT`.
+ * @limit Tasks
+ */
 export const maxAfter = 64;
+/**
+ * Attempts of one task. More are refused with `INVALID_ARGUMENT`.
+ * @limit Tasks
+ */
 export const maxAttempts = 1_000;
 export const maxBackoffMs = 3_600_000;
 /** Longest time that a rate limit may postpone a task. Limits on totals span at most a month. */
@@ -38,9 +54,16 @@ export const defaultKeepDoneMs = 86_400_000;
 export const defaultKeepFailedMs = 30 * 86_400_000;
 /** The longest retention but for ever: a hundred years. */
 export const maxKeepMs = 36_525 * 86_400_000;
-/** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
+/**
+ * How long a task can be ready, or wait for an answer without a worker, before it fails as abandoned. A ready task is
+ * exempt if it has a group, or if its queue has limits or is paused.
+ * @limit Tasks
+ */
 export const keepOpenMs = 30 * 86_400_000;
-/** How far in the future `notBefore` may be, and the longest `delayMs`. */
+/**
+ * How far `delayMs` or `notBefore` can postpone a task.
+ * @limit Tasks
+ */
 export const maxDelayMs = 366 * 86_400_000;
 /** The range of a group's `requestsPerSecond`. Its end also bounds `concurrency` and `burst`. */
 export const minRate = 1e-7;

@@ -1,10 +1,4 @@
-/**
- * Tasks that outlive the process that works on them.
- *
- * One worker at a time holds a task, under a lease that its process renews automatically. If that process dies, the
- * task returns to the queue with its last progress note, and another worker takes it. Work on a task can therefore
- * start more than once. A resource can use the task's `token` to reject writes from a stale worker (`TokenGuard`).
- */
+/** Tasks that outlive the process that works on them. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { TraceContext } from '../../../../base/reporting/telemetry.ts';
@@ -37,7 +31,7 @@ export interface TaskQueues {
  * choose is never cut short. When the store is nearly full, the defaults are, down to a minute.
  *
  * A handle sets the times for the whole queue whenever it adds or takes a task, also for tasks that have ended already.
- * A handle without them changes nothing. They hold until the queue has neither tasks nor waiting workers.
+ * A handle without them changes nothing. They hold until the queue has no tasks, waiting workers or limits.
  */
 export interface QueueOptions {
   /** For done and cancelled tasks. A done task also stays while a task that depends on it may run. Default: a day. */
@@ -58,8 +52,12 @@ export interface QueueOptions {
 /** What one group of tasks may use. `Infinity` lifts a limit that the queue has for its other groups. */
 export interface GroupLimits {
   /**
-   * How many of its tasks workers may hold at once. With 1 they run strictly in order: a task that has begun is not
-   * overtaken while it waits for its next attempt, for another worker or for an answer.
+   * How many of its tasks workers may hold at once. Default: no limit. With 1 they run strictly in order: a task that
+   * has begun is not overtaken while it waits for its next attempt, for another worker or for an answer.
+   *
+   * @remarks
+   * A cancelled task counts until its worker stops or its lease would have ended. `retry` and an expired lease free the
+   * slot at once, even if the former worker is still busy.
    */
   readonly concurrency?: number | undefined;
   /** How many attempts may begin in a second, on average. One in a minute is `1 / 60`. */
@@ -120,14 +118,19 @@ export interface NewTask<Input = Value> {
   /** The input for the worker. At most 64 MiB, encoded. */
   readonly input: Input;
   /**
-   * Identifies the task in its queue. Adding an existing key has no effect if the input and the group are the same,
-   * and is rejected otherwise. The key of a cancelled task starts a new task. Default: a unique key.
+   * Identifies the task in its queue. Adding an existing key with the same input and group changes nothing, not even
+   * the options. Another input or group is rejected. The key of a cancelled task starts a new task. Default: a unique
+   * key.
    */
   readonly key?: string | undefined;
   /**
    * Replaces the task with this key, so that it runs with this input and these options, also if it has ended. If a
    * worker holds it, that attempt ends first, and its outcome is dropped. With `delayMs`, this debounces. It needs
    * `key`, and excludes `after`.
+   *
+   * @remarks
+   * The new task goes to the end of the queue, and `result` and dependent tasks wait for it. To keep a fixed start
+   * time, give the same `notBefore` each time. A done task cannot be replaced while an open task needs its result.
    */
   readonly replace?: boolean | undefined;
   /** A tenant, a model or a conversation: 1 to 256 characters. Groups take turns, and `perGroup` limits each. */
@@ -139,15 +142,24 @@ export interface NewTask<Input = Value> {
    * results stay until this task is done, cancelled or removed, so its worker can read them with `result`.
    */
   readonly after?: readonly string[] | undefined;
-  /** The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. */
+  /**
+   * The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. A
+   * number that falls in 1970 is refused, because it was probably meant as a delay or is in seconds.
+   */
   readonly notBefore?: Date | number | undefined;
   /** Instead of `notBefore`: how long the task waits, in milliseconds on the validators' clock. At most a year. */
   readonly delayMs?: number | undefined;
-  /** Only agents that meet these criteria can take the task. The criteria are those of `registry.query`. */
+  /**
+   * Only agents that meet these criteria, as in `registry.query`, can take the task. While it is the first of its
+   * group, the group waits for such an agent.
+   */
   readonly for?: Criteria | undefined;
   /** Maximum number of attempts, including the first: 1 to 1,000. Default 5. */
   readonly attempts?: number | undefined;
-  /** The task fails once this many workers have died or hung while holding it: 1 to 1,000,000. Default 16. */
+  /**
+   * The task fails once this many workers have died or hung while holding it: 1 to 1,000,000. Default 16. From its
+   * second loss on, it is gradually separated from other such tasks, so that only the task that causes crashes fails.
+   */
   readonly maxLosses?: number | undefined;
   /** The delay after the first failure, in milliseconds. It doubles with each failure, up to an hour. Default 1,000. */
   readonly backoffMs?: number | undefined;
@@ -269,6 +281,14 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   askHuman(question: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>;
 }
 
+/**
+ * A queue of tasks. One worker at a time holds a task, under a lease that its process renews. If that process dies,
+ * another worker takes the task, so work can start more than once. Use `Task.token` to reject late writes.
+ *
+ * @remarks
+ * A worker whose lease has expired can still report its result, until another worker takes the task. A process that
+ * dies while it waits for a task can delay that task by 2 s.
+ */
 export interface Tasks<Input = Value, Result = Value> {
   readonly name: string;
   /**
@@ -288,6 +308,10 @@ export interface Tasks<Input = Value, Result = Value> {
    * Calls `handler` for each task, up to `concurrency` at a time. The return value becomes the task's result. An error
    * fails that attempt and does not affect other tasks. Resolves when `signal` has aborted or the mesh stops, and the
    * running tasks have ended.
+   *
+   * @remarks
+   * Tasks that the worker has already received still begin after the abort. A result that cannot be encoded fails its
+   * task without a retry. A higher `concurrency` makes each task cheaper, because results are reported in batches.
    */
   work(handler: (task: Task<Input, Result>) => Result | PromiseLike<Result>, options?: WorkerOptions): Promise<void>;
   /**
