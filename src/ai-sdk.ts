@@ -1,4 +1,16 @@
-/** `quorate/ai-sdk`: connects the AI SDK to a mesh. Needs the package `ai`, version 7. */
+/**
+ * `quorate/ai-sdk`: connects the AI SDK to a mesh. Needs the package `ai`, version 7.
+ *
+ * It also serves Mastra, tested with `@mastra/core` 1.85:
+ *
+ * - `model` and `tools` cannot be functions. A model's name would go to the AI SDK's gateway, not to Mastra's router.
+ * - Tools of `createTool` become steps too. The approvals of {@link durable} do not apply, and Mastra's own need its
+ *   storage.
+ * - Mastra has its own copy of the SDK's types, so write `meshTools(mesh) as ToolsInput`. Each replay must get the same
+ *   tools, so wait for the agents of other processes before you define the workflow.
+ *
+ * @packageDocumentation
+ */
 
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
 export { chatAgent } from './integrations/ai-sdk/chat/chat-agent.ts';

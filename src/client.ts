@@ -1,4 +1,9 @@
-/** `quorate/client`: uses a mesh over one WebSocket, within a grant. It runs wherever there is a standard `WebSocket`. */
+/**
+ * `quorate/client`: uses a mesh over one WebSocket, within a grant. It runs wherever there is a standard `WebSocket`. A
+ * page without a bundler imports `dist/browser/client.js` of the package.
+ *
+ * @packageDocumentation
+ */
 
 export type { ErrorCode } from './base/errors.ts';
 export { isQuorateError, QuorateError } from './base/errors.ts';

@@ -1,4 +1,12 @@
-/** `quorate/react`: hooks over `quorate/client`. Needs the package `react`. */
+/**
+ * `quorate/react`: hooks over `quorate/client`. Needs the package `react`, 18.2 to 19.
+ *
+ * During server rendering nothing connects, and the hooks return their empty state. Each hook reports its `error`, and
+ * tries again after a temporary one, such as `NO_QUORUM`. When an argument changes, no render shows the data of the
+ * previous one.
+ *
+ * @packageDocumentation
+ */
 'use client';
 
 export {

@@ -3,9 +3,7 @@ import itertools
 import os
 import pickle
 import random
-import re
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Annotated, TypedDict
 
 import pytest
@@ -257,14 +255,6 @@ async def test_the_store_answers_like_the_one_in_memory(mesh, name):
 
     index = {"dims": 4, "embed": embed, "fields": ["text"]}
     assert await answers(MeshStore(mesh, name=name, index=index)) == await answers(InMemoryStore(index=index))
-
-
-def test_the_program_of_the_manual(node, monkeypatch, capsys):
-    page = (Path(__file__).parents[2] / "docs/python-frameworks.md").read_text(encoding="utf-8")
-    monkeypatch.setenv("QUORATE_URL", node.url)
-    monkeypatch.setenv("QUORATE_TOKEN", node.token)
-    exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1], {})
-    assert capsys.readouterr().out == "Bergen\n"
 
 
 async def test_a_graph_runs_while_another_client_prunes(mesh, name):

@@ -234,7 +234,7 @@ export const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await warnsWhenDown(app, await geminiPrompt(model, app.root));
   },
 
-  // docs/coding-agents.md names the following gaps. If a client closes one, the page must change.
+  // docs/guide/coding-agents.md names the following gaps. If a client closes one, the page must change.
 
   async 'gap: codex runs no hook that the user has not trusted'() {
     const { model, app } = await repository();

@@ -9,9 +9,19 @@ import type { MapChange, MapEntry, Versioned } from '../protocols/coordination/p
 import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
 
 export interface ClientOptions {
-  /** A token of `mesh.access.grant`. A function is asked again before the token expires, and when it is refused. */
+  /**
+   * A token of `mesh.access.grant`. A function is asked again before the token expires, and when it is refused. The
+   * client closes for good when a fixed token is refused, when three tokens of a function are refused in a row, or when
+   * the subject changes.
+   */
   readonly token: string | (() => string | Promise<string>);
-  /** How long a request waits for a connection. Loops and `result` outlast any outage. Default 30,000. */
+  /**
+   * How long a request waits for a connection. Loops and `result` outlast any outage. Default 30,000.
+   *
+   * @remarks
+   * After that, the request fails with `client.error`, usually `NOT_DELIVERED`. A write that was sent fails with
+   * `UNKNOWN_OUTCOME`. A request beyond the subject's limits also waits for up to this long.
+   */
   readonly offlineMs?: number | undefined;
 }
 
@@ -95,7 +105,10 @@ export interface ClientStream<T = unknown> {
   read(options?: ReadOptions): AsyncIterable<StreamEntry<T>>;
   /** Like `read`, without the notices. Throws `CONFLICT` if a writer begins again after items were read. */
   items(options?: ReadOptions): AsyncIterable<StreamItem<T>>;
-  /** Adds an item to a topic, and resolves with its offset. Items keep their order without being awaited. */
+  /**
+   * Adds an item to a topic, and resolves with its offset. Items keep their order without being awaited. If one fails,
+   * so do those that wait behind it.
+   */
   append(value: T, options?: ClientCallOptions): Promise<string>;
   info(options?: RequestOptions): Promise<StreamStatus | undefined>;
 }
@@ -123,7 +136,10 @@ export interface ClientMap<V = Value> {
   set(key: string, value: V, options?: WriteOptions): Promise<{ readonly version: number }>;
   delete(key: string, options?: WriteOptions): Promise<boolean>;
   entries(options?: RequestOptions & Some<{ prefix: string; limit: number }>): AsyncIterable<MapEntry<V>>;
-  /** Yields the entries, and then each change. After a reconnect it yields what differs, marked `skipped`. */
+  /**
+   * Yields the entries, and then each change. After a reconnect it yields what differs, marked `skipped`. That includes
+   * deletions. The watched keys must fit into one request.
+   */
   watch(options?: LoopOptions & Some<{ key: string; prefix: string }>): AsyncIterable<MapChange<V>>;
 }
 
@@ -136,15 +152,28 @@ export interface ClientVariable<T = Value> {
   watch(options?: LoopOptions): AsyncIterable<Versioned<T>>;
 }
 
+/**
+ * A connection to a mesh, limited by a grant. Values travel as JSON, extended with bytes, dates, bigints and Maps. A
+ * slow loop holds back only its own source.
+ *
+ * @remarks
+ * After a lost connection, reads are sent again, streams continue, and watches skip to the latest state. Durable calls,
+ * `workflows.start`, and `tasks.add` without `replace` complete, and happen once. Another write gets its stored answer,
+ * or runs if it had not arrived, or fails with `UNKNOWN_OUTCOME` if its node died in the middle of it. Plain calls and
+ * streamed replies fail with `UNKNOWN_OUTCOME`, and never run twice.
+ */
 export interface Client extends Disposable {
   readonly status: ClientStatus;
   /** Why the client is not connected, once an attempt has failed. */
   readonly error: QuorateError | undefined;
   /** Calls the listener when `status` or `error` changes. Returns a function that unsubscribes. */
   onStatus(listener: (status: ClientStatus, error: QuorateError | undefined) => void): () => void;
-  /** Ends the loops, and rejects the open requests. */
+  /** Ends the loops, and rejects the open requests. The process can then exit. */
   close(): void;
-  /** Asks the token function now, for a grant that has changed. Rejects with `NOT_DELIVERED` if that fails. */
+  /**
+   * Asks the token function now, for a grant that has changed. Rejects with `NOT_DELIVERED` if that fails. Open reads
+   * that the new grant does not allow fail with `NOT_PERMITTED`.
+   */
   renew(): Promise<void>;
 
   readonly agents: {

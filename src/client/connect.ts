@@ -22,6 +22,10 @@ function socketUrl(given: string | URL): string {
  * Returns a client at once. It connects to the first address that answers, and to the next when that is lost. An address
  * without a path gets `/v1/ws`. Throws `INVALID_ARGUMENT`.
  *
+ * @remarks
+ * The pauses between attempts grow from 0.1 s to about 5 s. Before the first connection, all requests fail once each
+ * address was tried five times, so that a wrong address shows early. The client keeps trying.
+ *
  * @example
  * const client = connect(['wss://a.example', 'wss://b.example'], { token: fetchToken });
  * await client.agents.get<Account>('account', 'ada').pay(5);

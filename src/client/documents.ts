@@ -9,13 +9,21 @@ import { after, backoff } from './connection.ts';
 /** Yjs' own `isSynced` and `sync` event say whether it follows the mesh now. */
 export interface ClientDocument extends Y.Doc, AsyncDisposable {
   readonly name: string;
-  /** The state of each other client has its verified `$subject`. */
+  /**
+   * The state of each other client has its verified `$subject`. So all readers see your subject. A client has one state
+   * of up to 8 KiB, which ends with its connection.
+   */
   readonly awareness: Awareness;
-  /** Whether the grant had `write` when the document last connected. */
+  /**
+   * Whether the grant had `write` when the document last connected. A reader has presence, but its edits stay local.
+   */
   readonly canWrite: boolean;
   /** Whether the validators have all edits that were made here. */
   readonly isSaved: boolean;
-  /** Why it was destroyed, or why its edits or its awareness state are refused. */
+  /**
+   * Why it was destroyed, or why its edits or its awareness state are refused. It is destroyed when it is deleted, its
+   * grant ends, or the client is closed.
+   */
   readonly error: QuorateError | undefined;
   /** Resolves when the validators have the edits so far. It waits through an outage, and rejects if they are refused. */
   saved(options?: RequestOptions): Promise<void>;
@@ -42,6 +50,12 @@ const isFinal = (error: unknown): boolean =>
 
 /**
  * Resolves with the document once it has the mesh's content. From then on it can be edited offline.
+ *
+ * @remarks
+ * Opening needs a connection and a quorum, and makes the document durable. Unsaved edits exist only in memory, and
+ * those made offline must fit into one request (the grant's `maxBytes`). A page needs a bundler for this entry point.
+ *
+ * A client with `write` can change all content, pose as its author, and make copies differ. Yjs cannot prevent that.
  *
  * @example
  * const plan = await openDocument(client, 'plan');

@@ -22,6 +22,13 @@ export const chatTransport = (client: Client, kind: string, key: string): AgentC
 /**
  * Returns a transport to the chat of a `chatAgent`. The client needs the grant `agents: ['KIND/KEY']`.
  *
+ * @remarks
+ * Sending, editing, `regenerate`, approvals and the page's own tools work as usual. The `headers` and `body` of a
+ * request are not sent, so use the message's `metadata`. `chat.stop()` stops the answer for all tabs, while closing the
+ * page lets it continue. If the page's node dies, the answer continues through another node.
+ *
+ * `@ai-sdk/react` brings its own version of `ai`. Give it yours with `{ "overrides": { "ai": "$ai" } }`.
+ *
  * @example
  * const transport = useChatTransport('chat', user);
  * const chat = useChat({ id: transport.id, transport });
@@ -48,8 +55,9 @@ export interface ChatHistory {
 }
 
 /**
- * Loads the history, or its `last` messages, and resumes the answer: at first, after a lost connection, and when another
- * tab or the server begins a turn.
+ * Loads the history, or its `last` messages, and resumes the answer: at first, after a lost connection, and when
+ * another tab or the server begins a turn. Leave out the `resume` option of `useChat`. Each load replays the last
+ * answer, so `onFinish` is called for it again.
  */
 export function useChatHistory(
   { status, setMessages, resumeStream }: ChatHelpers,

@@ -106,7 +106,7 @@ export function useStream<T = unknown>(name: string | undefined): StreamView<T> 
 
 export interface RunView<Result = Value> extends Pick<ClientRun, 'approve' | 'signal' | 'cancel'> {
   readonly status: WorkflowStatus | undefined;
-  /** The questions that wait for `approve`. */
+  /** The questions that wait for `approve`. Answering needs the verb `approve` in the grant. */
   readonly approvals: readonly WorkflowWait[];
   /** It is there as soon as `status.state` is `done`. */
   readonly result: Result | undefined;

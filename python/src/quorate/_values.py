@@ -1,4 +1,4 @@
-"""Values in their JSON form (docs/values.md).
+"""Values in their JSON form (docs/protocol/values.md).
 
 Each value travels as what is natural in TypeScript. What that would lose is in a *note*, which
 nodes keep out of sight: that a list is a set, which numbers in it are floats, the zone of a time.

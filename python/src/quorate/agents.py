@@ -110,7 +110,7 @@ class AgentRef:
 
 
 class Agents:
-    """`mesh.agents`. Further `criteria` are those of docs/agents.md, such as `zone="eu"`."""
+    """`mesh.agents`. Further `criteria` are those of docs/guide/calls.md, such as `zone="eu"`."""
 
     def __init__(self, requests: Requests) -> None:
         self._requests = requests

@@ -1,4 +1,4 @@
-"""The exceptions. Each has a `code` of docs/errors.md, and the usual codes have a class."""
+"""The exceptions. Each has a `code` of docs/reference/errors.md, and the usual codes have a class."""
 
 from collections.abc import Mapping
 from datetime import timedelta

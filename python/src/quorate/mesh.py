@@ -25,7 +25,14 @@ from .tasks import Queue
 
 
 class Mesh(Serving):
-    """A connection to a mesh. Any task, thread or event loop of the process may use it."""
+    """A connection to a mesh. Any task, thread or event loop of the process may use it.
+
+    The socket and all renewals have their own thread, so a blocked event loop loses no lease. One native call that
+    holds the GIL for two heartbeats (30 s) can lose the connection. After a `fork`, connect again.
+
+    After a lost connection, streams miss and repeat nothing, and no write happens twice. A call or write that was sent
+    and then times out raises `UnknownOutcomeError`. Cancelling a task cancels its request.
+    """
 
     def __init__(self, requests: Requests) -> None:
         self._requests = requests
@@ -98,6 +105,9 @@ class Mesh(Serving):
         """Return a lock for one block, which raises `TimedOutError` if the lock stays taken for `timeout`.
 
         If this process dies, others get the lock after `lease`.
+
+        The lock is also lost when its node ends, or when no renewal succeeds for `lease`. Raise `lease` if one call
+        holds the GIL for more than half of it. Without `timeout`, the wait has no end.
         """
         return Lock(self._requests, name, timeout, lease)
 
@@ -114,7 +124,11 @@ class Mesh(Serving):
         total: int | None = None,
         per: Literal["hour", "day", "month"] | None = None,
     ) -> RateLimit:
-        """Return a rate limit. Without options, the node must have it already."""
+        """Return a rate limit. Without options, the node must have it already.
+
+        If the node's own program has defined the limit, those options apply. Otherwise the first request defines it.
+        Different options then raise `ConflictError`, until the limit has been unused for 10 s.
+        """
         return RateLimit(
             self._requests, given(name=name, requestsPerSecond=per_second, burst=burst, total=total, per=per)
         )
@@ -126,7 +140,7 @@ class Mesh(Serving):
     async def request(
         self, route: str, /, *, timeout: Duration | None = None, idempotency_key: str | None = None, **fields: Any
     ) -> Any:
-        """Return the reply of any route of docs/http.md. `if_version` stands for `ifVersion`, and `as_` for `as`."""
+        """Return the reply of any route of the HTTP API. `if_version` stands for `ifVersion`, and `as_` for `as`."""
         return await self._requests.ask(route, _in_camel_case(fields), timeout=timeout, key=idempotency_key)
 
     def subscribe(self, route: str, /, **fields: Any) -> AsyncGenerator[Any, None]:
@@ -147,6 +161,10 @@ def connect(
     ssl: SSLContext | None = None,
 ) -> Mesh:
     """Connect to a mesh, with `async with` or `await`.
+
+    Without an address, it uses the control socket of `quorate up`, which is not possible on Windows. `QUORATE_URL` can
+    hold several addresses with commas. The token is a granted one, or the HTTP API's own. An `async` token function
+    runs on your event loop.
 
     Args:
         url: One or more nodes, tried in turn. Default: `QUORATE_URL`, else this user's node on this machine.

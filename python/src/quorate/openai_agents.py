@@ -30,6 +30,9 @@ _CLEARED = "cleared"
 class MeshSession:
     """The history of a conversation, which any process can continue: `Runner.run(agent, text, session=…)`.
 
+    Adding items does not read the history. Sessions are separate from those of TypeScript, and count towards the
+    storage quota until you clear them.
+
     Args:
         session_id: Any text.
         name: The map that holds the sessions, and that a grant must name.

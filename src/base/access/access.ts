@@ -5,14 +5,27 @@ type OfData = 'read' | 'write' | 'manage';
 
 /** What can be granted on each resource. `manage` includes all other verbs except `serve`. */
 export interface Verbs {
-  /** `read` covers the agent's published state and its streams. The verbs of runs apply to its durable calls. */
+  /**
+   * For an agent `KIND/KEY`, `read` covers its published state and its streams. The verbs of runs apply to its durable
+   * calls. `serve` lets a Python process host the agent, and so see all of its calls.
+   */
   agents: 'call' | 'serve' | OfRuns;
-  /** The verbs of runs apply to those that the subject has started. */
+  /**
+   * The verbs of runs apply to those that the subject has started. `list` shows only those. An `id` that the client
+   * sends is only an idempotency key, so it must use the `id` of the run that it gets back.
+   */
   workflows: 'start' | 'serve' | OfRuns;
-  /** By id. With `start`, a client chooses such an id for a run of a workflow that it may start. */
+  /**
+   * By id. With `start`, a client chooses such an id for a run of a workflow that it may start. Reading steps, input or
+   * history, and pausing, rerunning or deleting a run, need `manage`.
+   */
   runs: 'start' | OfRuns;
-  /** By queue. `read`, `approve` and `cancel` apply to the tasks that the subject has added. */
+  /**
+   * By queue. `read`, `approve` and `cancel` apply to the tasks that the subject has added. Their group is the subject.
+   * `work` takes any task. Listing tasks, and setting priorities or attempts, need `manage`.
+   */
   tasks: 'add' | 'read' | 'approve' | 'cancel' | 'work' | 'manage';
+  /** Setting the retention and deleting a stream need `manage`. */
   streams: OfData;
   maps: OfData;
   counters: OfData;
@@ -26,17 +39,28 @@ export interface Verbs {
 
 export type Resource = keyof Verbs;
 
-/** A string is one exact name. No character is a wildcard, so a user's name can be part of it. */
+/**
+ * A string is one exact name. No character is a wildcard, so a user's name can be part of it. `{ prefix: '' }` covers
+ * all names. A request that names nothing needs it, such as a call by criteria or the list of all locks. Other lists
+ * show only what is granted.
+ */
 export type Permission<Of extends Resource = Resource> =
   | string
   | (({ readonly name: string } | { readonly prefix: string }) & {
-      /** Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold` or `use`. */
+      /**
+       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold` or `use`. `approve` is left out,
+       * because a run may ask somebody other than its caller.
+       */
       readonly can?: readonly Verbs[Of][];
       /** The methods that may be called. Default: all. */
       readonly methods?: Of extends 'agents' ? readonly string[] : never;
     });
 
-/** For all tokens of one subject together, on each node. */
+/**
+ * For all tokens of one subject together, on each node. Beyond them, a request fails with `RATE_LIMITED` and
+ * `retryAfterMs`, which HTTP sends as `Retry-After`. While a subject serves handlers through a node, the default limits
+ * on its requests and connections are lifted there.
+ */
 export interface ClientLimits {
   /** Default 100. After a quiet time, ten times as many may come at once. */
   readonly requestsPerSecond: number;
@@ -50,6 +74,14 @@ export interface ClientLimits {
 
 export type Permissions = { readonly [Of in Resource]?: readonly Permission<Of>[] };
 
+/**
+ * What a client may do, over WebSocket, HTTP, MCP and A2A alike.
+ *
+ * @remarks
+ * Anything else is refused with `NOT_PERMITTED`, whether or not it exists. Errors leave out details about other
+ * subjects, but a client gets the name, message and code of what your handler throws. Versions and fencing tokens come
+ * from one counter, so they reveal how busy the mesh is. Each subject has its own idempotency keys.
+ */
 export interface AccessGrant extends Permissions {
   /** Who the client is, such as the id of a user. Handlers and approvals get it. */
   readonly subject: string;
@@ -100,20 +132,26 @@ export interface Access {
   /**
    * Returns a token that every node accepts. `expiresInMs` is an hour by default, and at most 366 days.
    *
+   * @remarks
+   * The token is a JWT, so its holder can read the grant. Every member can grant tokens. Each process signs with an
+   * Ed25519 key that it keeps only in memory, and the validators store the public part. So tokens outlast the process,
+   * and a stolen disk cannot forge one.
+   *
    * @example
    * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
    */
   grant(grant: AccessGrant & { readonly expiresInMs?: number }): Promise<string>;
   /**
    * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired` or
-   * `revoked`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s.
+   * `revoked`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s. That includes a
+   * hybrid node without its link.
    */
   verify(token: string): Promise<Principal>;
   /** Ends one token, or all that a subject has got so far, and their connections on every node. */
   revoke(what: { readonly token: string } | { readonly subject: string }): Promise<void>;
   /**
    * Makes every process sign with a new key. Earlier tokens end after `graceMs`, and by default when they expire. With
-   * `node`, it applies only to the keys of that node.
+   * `node`, it applies only to the keys of that node. Use `graceMs: 0` if a key may have leaked.
    */
   rotateSigningKey(options?: { readonly graceMs?: number; readonly node?: string }): Promise<void>;
   /**
@@ -131,6 +169,12 @@ export interface Access {
     readonly nodes: readonly string[];
     readonly missed: readonly string[];
   }>;
-  /** Makes this process accept the tokens of an identity provider too. A later call for the same issuer replaces it. */
+  /**
+   * Makes this process accept the tokens of an identity provider too. A later call for the same issuer replaces it.
+   * Call it in every process that serves clients.
+   *
+   * @example
+   * mesh.access.trust({ jwks, issuer, audience, grant: ({ sub }) => ({ subject: sub, agents: [`chat/${sub}`] }) });
+   */
   trust(provider: IdentityProvider): void;
 }

@@ -23,9 +23,25 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
 const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'hold', 'use'];
 
 export const defaultLimits: ClientLimits = {
+  /**
+   * Requests a second of one subject on a node, unless its grant sets `limits`. More get `RATE_LIMITED`.
+   * @limit Clients and HTTP
+   */
   requestsPerSecond: 100,
+  /**
+   * Connections of one subject to a node, unless its grant sets `limits`. More get `RATE_LIMITED`.
+   * @limit Clients and HTTP
+   */
   connections: 32,
+  /**
+   * Open requests, streams and watches of one subject on a node, unless its grant sets `limits`.
+   * @limit Clients and HTTP
+   */
   openRequests: 256,
+  /**
+   * One request of a client, unless its grant sets `limits`. More is refused with `PAYLOAD_TOO_LARGE`.
+   * @limit Clients and HTTP
+   */
   maxBytes: 8 * 2 ** 20,
 };
 

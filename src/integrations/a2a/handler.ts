@@ -26,7 +26,8 @@ export interface A2aHandler extends AsyncDisposable {
 
 /**
  * Serves agents over A2A 1.0, each under `/agents/{id}/`. Tasks are kept in the mesh, so every node with such a handler
- * answers for all of them. Throws `INVALID_ARGUMENT` and `INVALID_CRITERIA`.
+ * answers for all of them. Throws `INVALID_ARGUMENT` and `INVALID_CRITERIA`. With `node:http`, mount it through an
+ * adapter such as `@hono/node-server`.
  *
  * @example
  * const answer = a2aHandler(mesh, { agents: ['translator'], token });

@@ -5,11 +5,14 @@ import { messageOf } from '../../base/errors.ts';
 import type { Criteria } from '../../index.ts';
 
 export interface A2aOptions {
-  /** The agents to serve: ids, or the criteria of `registry.query`. Default: none, or without `token` all that are granted. */
+  /**
+   * The agents to serve: ids, or the criteria of `registry.query`. Default: none, or without `token` all that are
+   * granted. `KIND@*` is any replica of a kind. An agent that criteria select is served only while it is registered.
+   */
   readonly agents?: readonly string[] | Criteria;
   /**
    * A secret that allows all served agents, as `Authorization: Bearer …`. The tokens of `mesh.access` work with or
-   * without it. With `false`, anybody may call, and no token is read.
+   * without it. With `false`, anybody except web pages may call, and no token is read.
    */
   readonly token?: string | false | undefined;
   /**
@@ -17,19 +20,22 @@ export interface A2aOptions {
    * request, if its host is an IP address or `localhost`.
    */
   readonly url?: string | undefined;
-  /** The method for messages that name no skill. Default: the agent's only described method, if it has one. */
+  /**
+   * The method for messages that name no skill. Default: the agent's only described method, if it has one. A durable
+   * agent needs this option.
+   */
   readonly method?: string | undefined;
   /** How often an agent is started for one message, if processes die. With 1, the task fails instead. Default 3. */
   readonly attempts?: number;
-  /** How long a task is kept after its last event. Default: a day. */
+  /** How long a task is kept after its last event, even if it waits for input. Default: a day. */
   readonly keepMs?: number;
   /** How long `SendMessage` waits. It then returns the task, which goes on. Default: five minutes. */
   readonly waitMs?: number;
-  /** How many tasks this node works on at once. Default 64, as many as one agent takes. */
+  /** How many tasks this node works on at once. Default 64, as many as one agent takes. Others wait as `submitted`. */
   readonly concurrency?: number;
   /** How many requests and streams may be open. Default 1,024. */
   readonly maxRequests?: number;
-  /** Default: 4 MiB. */
+  /** The largest request. Default: 4 MiB. */
   readonly maxBodyBytes?: number;
   /** With `false`, a message that comes again runs again. Default true. */
   readonly deduplicate?: boolean;

@@ -21,7 +21,7 @@ export interface RegisterA2aOptions<Custom = Record<string, Value>> extends Link
   readonly reconnectMs?: number | undefined;
   /** Told if an abandoned task could not be cancelled. Default: a warning of the process. */
   readonly onCancelFailed?: ((error: QuorateError) => void) | undefined;
-  /** Aborts the request for the card. */
+  /** Aborts the request for the card. It may take 10 s. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -51,7 +51,7 @@ export interface A2aAnswer {
 
 /**
  * Registers the A2A agent at `url` on this node. `url` is the address of its card, or what comes before
- * `/.well-known/agent-card.json`. Credentials stay in this process.
+ * `/.well-known/agent-card.json`. Credentials stay in this process, but every member of the mesh can call the agent.
  *
  * Rejects with `NOT_DELIVERED`, `TIMED_OUT` or `NOT_FOUND` if it gets no card, `NOT_PERMITTED` if the credentials are
  * refused or the card points to another origin, `INVALID_ARGUMENT`, and the errors of `registry.register`.

@@ -40,7 +40,8 @@ function folderOf(chat: string): string {
 }
 
 /**
- * Returns the routes of a chat whose answers outlive their requests. It does not check who may read or write a chat.
+ * Returns the routes of a chat whose answers outlive their requests. It does not check who may read or write a chat. It
+ * is for applications that store the messages themselves. Otherwise use `chatAgent`.
  *
  * @example
  * const chats = chatStreams(mesh);

@@ -68,6 +68,35 @@ interface Settings {
  * Takes the settings of `generateText` or `streamText`, or a `ToolLoopAgent` or its settings, and returns a copy in which
  * each model call and each tool call is a step of `flow`. A tool that needs approval waits in `flow.approve`.
  *
+ * @remarks
+ * **Replays.** The journal stores the model's answers, tool calls, approval rules that are functions, `repairToolCall`
+ * and downloads, but not the bodies of requests and responses. Callbacks such as `onStepEnd`, `prepareStep`, `stopWhen`
+ * and `toModelOutput` run again. `performance` and the ids of approvals differ on a replay. Do not steer a durable
+ * loop. The copy of an agent has the methods and fields of its subclass, but not the `#private` ones.
+ *
+ * **Tools.** A tool's `abortSignal` aborts with its step. Dates, bytes, URLs, maps and sets in its output are restored,
+ * and other classes come back as their JSON. Tools without `execute`, and those that the provider runs, end the loop
+ * and are approved as in the SDK.
+ *
+ * **Approvals.** A call waits under the name of its tool. The calls of one response are asked in turn, and start when
+ * all are answered. A denial reaches the model as `execution-denied`. An approval that the messages already contain
+ * counts only with `experimental_toolApprovalSecret`, because a page could have forged it.
+ *
+ * **Retries.** `maxRetries` applies as usual. Each attempt is a step, and pauses obey `Retry-After` for up to an hour.
+ * An `APICallError` keeps its class, and other errors of the SDK keep their `name` and fields.
+ *
+ * **Streams.** Text is live, and tools start once the answer is stored. A replay gives each block of text in one piece,
+ * so do not call `flow` for each piece. A stream that breaks off is a failed attempt, and is retried unless its error
+ * is permanent, like status 400. If your code has read part of it, the run is replayed first, once its other steps have
+ * ended. So `textStream`, `text` and `output` have only the whole answer, or the error.
+ *
+ * **Aborts.** `abortSignal` and `timeout` also end the wait for a retry, a budget or an approval. `timeout.totalMs` and
+ * `timeout.stepMs` restart with each replay. An aborted stream is replayed as an error. In `streamText`, tools must
+ * obey their `abortSignal`, or a replay waits for them in vain. From another process, cancel the run.
+ *
+ * **Concurrent loops** in one run each need their own call of `durable`. If their callbacks wait for I/O, a replay may
+ * meet them in another order, and the run is `stuck` with `DEFINITION_CONFLICT`. Give each such loop a `flow.child`.
+ *
  * @example
  * mesh.workflows.define('agent', async (flow, prompt: string) =>
  *   (await generateText(durable(flow, { model, prompt, tools, stopWhen: isStepCount(20) }))).text);

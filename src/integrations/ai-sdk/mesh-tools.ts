@@ -24,6 +24,10 @@ export class MeshToolSet {
  * Returns the agents that match `criteria` now, by default all, as tools. Each method whose input is an object is one
  * tool. The agent checks the input, and the model reads its reply or its error.
  *
+ * @remarks
+ * In a durable loop, each call has its step's idempotency key, and the tools stay those that the loop began with. A
+ * call there waits up to 10 s for an agent that is missing, as after a restart.
+ *
  * @example
  * await generateText({ model, prompt, tools: meshTools(mesh, { capabilities: 'research' }) });
  */

@@ -6,9 +6,12 @@ import type { CallParams } from './token-count.ts';
 
 /** Use the same options on all nodes. */
 export interface SharedOptions {
-  /** Calls a minute, of all nodes together. They are spread over the minute. Default: no limit. */
+  /**
+   * Calls a minute, of all nodes together. They are spread over the minute. Default: no limit. A second's calls may
+   * come at once.
+   */
   readonly perMinute?: number | undefined;
-  /** Input and output tokens a minute. Default: no limit. */
+  /** Input and output tokens a minute. Default: no limit. A minute's tokens may come at once. */
   readonly tokensPerMinute?: number | undefined;
   /** The budget: input and output tokens in each period. Default: no limit. */
   readonly tokens?: number | undefined;
@@ -20,9 +23,15 @@ export interface SharedOptions {
   readonly timeoutMs?: number | undefined;
   /** The longest pause that a `Retry-After` can cause. Default 600,000. */
   readonly maxPauseMs?: number | undefined;
-  /** Returns the tokens to reserve. Default: a guess at the prompt, plus `maxOutputTokens` or 1,000. */
+  /**
+   * Returns the tokens to reserve. Default: a guess at the prompt, plus `maxOutputTokens` or 1,000. The part for the
+   * output is at most 5 % of the limit.
+   */
   readonly estimate?: ((params: CallParams) => number) | undefined;
-  /** Tunes the circuit breaker, or leaves it out. */
+  /**
+   * Tunes the circuit breaker, or leaves it out. By default it opens after five failures in a minute. It counts 5xx,
+   * 408, lost connections and broken streams. It ignores other 4xx and aborts, including the SDK's `timeout`.
+   */
   readonly breaker?:
     | false
     | Pick<BreakerOptions, 'failureThreshold' | 'failureRatio' | 'windowMs' | 'recoveryTimeMs' | 'maxRecoveryTimeMs'>

@@ -33,6 +33,16 @@ interface Guards {
  *
  * A refused call fails with `RATE_LIMITED`, or with `REJECTED` (reason `circuit-open`). The SDK retries neither.
  *
+ * @remarks
+ * When the budget is spent, `data.why` is `total-spent`. In a durable loop a refused call waits instead, even for the
+ * next period, and uses no retry. A replay counts nothing.
+ *
+ * The real usage replaces the estimate. A call that is aborted or breaks off counts one token for every four bytes sent
+ * and received. A request that the provider refuses counts no tokens.
+ *
+ * A 429 pauses all nodes for its `retry-after-ms` or `Retry-After`, or else for a second. So does a 503 that names a
+ * time.
+ *
  * @example
  * const model = wrapLanguageModel({ model: provider, middleware: shared(mesh, 'openai', { perMinute: 500 }) });
  */

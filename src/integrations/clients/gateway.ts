@@ -10,6 +10,20 @@ import { yjsProtocol } from './yjs.ts';
  * Serves `quorate/client`, and y-websocket below `PATH/yjs`.
  * Each client may do what its token grants. Throws `INVALID_ARGUMENT` for invalid options.
  *
+ * @remarks
+ * Pages of any origin may connect, because only the token counts, and never a cookie.
+ *
+ * A stock Yjs provider connects with
+ * `new WebsocketProvider('wss://app.example/v1/ws/yjs', encodeURIComponent(name), doc, { params: { token } })`.
+ *
+ * - Proxies log queries. To keep the token out of the address, pass `protocols: ['yjs', 'bearer.' + token]` instead.
+ * - When the token ends, y-websocket 3.1 emits `closed` with the code 4401. Set `provider.params.token`, and call
+ *   `provider.connect()`.
+ * - After a deletion the code is 4404, also for a copy that was offline. Start with an empty `Y.Doc`, and clear its
+ *   local store.
+ * - The provider cannot tell what is saved. Its edits go to the validators after 100 ms.
+ * - Keep `heartbeatMs` below the provider's timeout of 30 s.
+ *
  * @example
  * await using gateway = serveClients(mesh, { server: app.listen(8080) });
  */

@@ -6,11 +6,14 @@ import * as v from 'valibot';
 import { checkOptions, count, entries, type HttpOptions, type Settings } from '../http/options.ts';
 
 export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'onError'> {
-  /** Your server of `node:http` or `node:https`. Without it, call `upgrade` yourself. */
+  /**
+   * Your server of `node:http` or `node:https`. Without it, call `upgrade` yourself. The server's other upgrades are
+   * left alone.
+   */
   readonly server?: Server | undefined;
   /** The path on `server`. Default: `/v1/ws`. */
   readonly path?: string | undefined;
-  /** Of all subjects together. Default 20,000. */
+  /** Of all subjects together. Default 20,000. Each takes a file descriptor. */
   readonly maxConnections?: number | undefined;
   /** Each side gives up a connection that is silent for two of these. Default 15,000. */
   readonly heartbeatMs?: number | undefined;
@@ -23,7 +26,10 @@ export interface Gateway extends AsyncDisposable {
   readonly connections: number;
   /** Takes the arguments of a server's `upgrade` event, whatever their path. One with `/yjs/` is of y-websocket. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void;
-  /** Sends the clients to other nodes. It also happens when the mesh stops. Your server stays open. */
+  /**
+   * Sends the clients to other nodes. It also happens when the mesh stops. Your server stays open. Call this before you
+   * close the server, which would wait for the clients.
+   */
   close(): Promise<void>;
 }
 

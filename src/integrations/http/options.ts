@@ -21,11 +21,14 @@ export interface HttpOptions {
   readonly origins?: readonly string[] | undefined;
   /** The largest request body. All bodies in progress may have four times this size. Default: 128 MiB. */
   readonly maxBodyBytes?: number | undefined;
-  /** How many requests may be in progress, including open streams. Default 1,024. */
+  /** How many requests may be in progress, including open streams. Default 1,024. More get status 429. */
   readonly maxRequests?: number | undefined;
-  /** How many requests may begin in a second. Default 5,000. */
+  /** How many requests may begin in a second. Default 5,000. More get status 429. */
   readonly requestsPerSecond?: number | undefined;
-  /** The longest wait for a reply that is not streamed. Default: 10 minutes. */
+  /**
+   * The longest wait for a reply that is not streamed. Default: 10 minutes. Then the status is 504. A request with a
+   * longer `timeoutMs` gets 400.
+   */
   readonly maxWaitMs?: number | undefined;
   /** How often a quiet stream sends a heartbeat. Default 15,000. */
   readonly heartbeatMs?: number | undefined;

@@ -36,7 +36,10 @@ export interface MeshSaverOptions {
   readonly name?: string | undefined;
   /** Turns values into bytes. Default: LangGraph's own serializer. */
   readonly serde?: SerializerProtocol | undefined;
-  /** Prunes threads to this many checkpoints while they run, every `keep` steps but at most every 20. Default: never. */
+  /**
+   * Prunes threads to this many checkpoints while they run, every `keep` steps but at most every 20. Default: never. A
+   * turn of a graph with one node makes three checkpoints.
+   */
   readonly keep?: number | undefined;
 }
 
@@ -57,6 +60,18 @@ const inlineWriteBytes = 2048;
 
 /**
  * Keeps LangGraph's checkpoints on the validators of a mesh, so that any process continues any thread.
+ *
+ * @remarks
+ * It passes `@langchain/langgraph-checkpoint-validation`. A checkpoint appears whole or not at all, and stores only the
+ * bytes that differ from earlier values of its thread. Delta channels work. Ids may be any text, and a channel can hold
+ * as much as a map entry. Long threads still get slower, because LangGraph encodes all messages in each turn.
+ *
+ * An answer that is sent again never reaches the next interrupt if it has the same `metadata.run_id`, or names its
+ * interrupt's id. The call then continues the graph, and returns the open question. A `run_id` in `configurable` has no
+ * such effect. Without a `run_id`, continue after a crash with `graph.invoke(null, config)`.
+ *
+ * LangGraph orders checkpoints by time. A host whose clock is up to 5 s behind the thread's last checkpoint waits.
+ * Beyond that, its turn fails with `CONFLICT`.
  *
  * @example
  * const graph = builder.compile({ checkpointer: new MeshSaver(mesh) });
@@ -232,7 +247,10 @@ export class MeshSaver extends BaseCheckpointSaver {
     }
   }
 
-  /** Deletes a thread with its subgraphs, also when the storage is full. It vanishes at once, and its space is free when this resolves. */
+  /**
+   * Deletes a thread with its subgraphs, also when the storage is full. It vanishes at once, and its space is free when
+   * this resolves. If a graph is running on it, the next checkpoint starts the thread again.
+   */
   override async deleteThread(threadId: string): Promise<void> {
     await this.#threads.delete(threadIdOf(threadId));
   }
@@ -262,6 +280,16 @@ export class MeshSaver extends BaseCheckpointSaver {
   /**
    * Removes all but the newest checkpoints of these threads and their subgraphs, and resolves with how many it removed.
    * Graphs may be running on them.
+   *
+   * @remarks
+   * The state stays whole, so trim the messages too if they should not grow. Kept checkpoints retain their pending
+   * writes and interrupts. A subgraph keeps its newest `keep` as long as the checkpoint that called it stays, or always
+   * with `checkpointer: true`. A delta channel keeps its last snapshot and the checkpoints since, which are not listed.
+   * The latest 256 answers to interrupts are still recognized when they are sent again.
+   *
+   * A run or edit that starts from a pruned checkpoint fails with `NOT_FOUND`. What a crash leaves behind goes with the
+   * next pruning. If storage is full and pruning cannot free room for one small entry, it fails with `LIMIT_EXCEEDED`:
+   * delete a thread first.
    *
    * @example
    * await saver.prune(['chat-1'], { keep: 10 });

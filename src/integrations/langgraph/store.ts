@@ -28,7 +28,9 @@ import { embed, similarity } from './vectors.ts';
 export interface MeshStoreOptions {
   /** The map that holds the items. Stores with different names share none. Default `langgraph.store`. */
   readonly name?: string | undefined;
-  /** The embeddings and fields for `search` with a `query`, as for `InMemoryStore`. */
+  /**
+   * The embeddings and fields for `search` with a `query`, as for `InMemoryStore`. Without it, the query is ignored.
+   */
   readonly index?: IndexConfig | undefined;
 }
 
@@ -71,6 +73,11 @@ function check(operation: Operation): void {
 
 /**
  * Keeps LangGraph's long-term memory on the validators of a mesh, where every process and thread finds it.
+ *
+ * @remarks
+ * Filters, paging and order are those of `InMemoryStore`. A search reads all items and vectors of the namespaces that
+ * it covers, so keep namespaces small, such as one for each user. A namespace stays listed after its last item is
+ * deleted. In a graph, a failed call does not fail the calls of other graph nodes.
  *
  * @example
  * const graph = builder.compile({ checkpointer: new MeshSaver(mesh), store: new MeshStore(mesh) });

@@ -32,6 +32,32 @@ type AnyAgent = Agent<any, any>;
  * Returns a runner in which each model call, tool call, guardrail and use of a session is a step of `flow`. A tool that
  * needs approval waits in `flow.approve`.
  *
+ * @remarks
+ * **Replays** see the same history and mesh tools. Calls after a handoff, and tools of MCP servers or a tool search,
+ * are steps too. Instructions, `isEnabled`, `onHandoff`, `onApproval`, the search itself, filters and listeners run
+ * again, and must be deterministic. MCP servers must still list the tools that the run has called. `result.lastAgent`
+ * is a copy, so compare its `name`. Computer tools and sandbox agents are refused.
+ *
+ * **Approvals.** The question has the `tool`, its `namespace` if any, and the `input`. Answer it by its wait, so that a
+ * repeated answer never reaches the next call. Shell, patch and hosted MCP tools interrupt the run as in the SDK: ask
+ * with `flow.approve`, and pass `result.state` to the same runner. An agent used through `asTool` is one step, and
+ * cannot ask. To give it steps, call `durable(flow).run` in a tool that `options.tools` sets to `false`.
+ *
+ * **Retries** follow `modelSettings.retry`, and each attempt is a step. The run's `signal` also ends the pause before a
+ * retry, and withdraws an open question.
+ *
+ * **Streams** are live. A replay has each answer as one delta and no raw events, so do not call `flow` for each delta.
+ * An attempt fails if its stream throws after its first event, or ends without its final one (for Chat Completions, a
+ * chunk with a `finish_reason` or only the usage). The run then replays and calls the model again, without asking
+ * `retry.policy`. Here `maxRetries` defaults to 2, counting retries that find the server down, and `backoff` doubles
+ * from 1 s to a minute without jitter. `modelSettings.timeoutMs` covers the pauses. A call with a `conversationId` is
+ * not retried, because the provider may already have added its input.
+ *
+ * **Sessions.** A `MeshSession` gets each turn once, but other sessions may get it twice after a crash. A run stores
+ * the history that it reads as one step's result, so give the workflow a short `keepMs` if conversations are long.
+ * `OpenAIResponsesCompactionSession` skips the compaction of a replayed turn. Give it a lasting `underlyingSession`,
+ * because a replay does not fill the default one.
+ *
  * @example
  * mesh.workflows.define('agent', async (flow, prompt: string) => (await durable(flow).run(agent, prompt)).finalOutput);
  */
@@ -103,7 +129,10 @@ export class DurableRunner extends Runner {
     });
   }
 
-  /** Returns a session whose methods are steps, for use in the code of the workflow. `run` does this by itself. */
+  /**
+   * Returns a session whose methods are steps, for use in the code of the workflow. `run` does this by itself. The
+   * SDK's synchronous hooks are not steps.
+   */
   session(session: Session): Session {
     const made = this.#sessions.get(session) ?? sessionSteps(this.#steps, session);
     this.#sessions.set(session, made).set(made, made);

@@ -37,6 +37,11 @@ export const sessionStep = new AsyncLocalStorage<SessionStep>();
 /**
  * The history of a conversation, which any process of the mesh can continue. The id is any text.
  *
+ * @remarks
+ * It has every method of `MemorySession`. The items of one `addItems` appear together, even with several writers, and
+ * may be as large as a map entry. Adding does not read the history, and `getItems(10)` reads only its end. A session,
+ * including its popped items, counts towards the storage quota until `clearSession`. Every member can read it.
+ *
  * @example
  * await run(agent, 'And tomorrow?', { session: new MeshSession(mesh, userId) });
  */
@@ -89,7 +94,7 @@ export class MeshSession implements SessionHistoryRewriteAwareSession, SessionHi
     else cleared.add(this);
   }
 
-  /** Replaces calls of tools in the history, at once. */
+  /** Replaces calls of tools in the history, at once. It stores a new copy of the history. */
   async applyHistoryMutations(args: SessionHistoryRewriteArgs): Promise<void> {
     if (!Array.isArray(args?.mutations)) throw invalid('Cannot change a session', { mutations: 'must be an array' });
     const copy = copyOf(args);
@@ -104,7 +109,8 @@ export class MeshSession implements SessionHistoryRewriteAwareSession, SessionHi
 
   /**
    * Adds items or replaces the last ones, once for each `operationId`. The SDK calls it to keep the calls of tools when
-   * a guardrail has blocked the answer. Rejects with a `UserError` where `MemorySession` does.
+   * a guardrail has blocked the answer. Rejects with a `UserError` where `MemorySession` does. It reads the whole
+   * history, and with `replace_suffix` stores a new copy.
    */
   async applyHistoryTransaction(args: SessionHistoryTransactionArgs): Promise<void> {
     const copy = copyOf(args);

@@ -24,7 +24,8 @@ export type ToolStepOptions = Omit<StepOptions<never>, 'key' | 'input' | 'signal
 export interface ToolOptions {
   /**
    * By the name of a tool: the options of its steps, such as `retries` and `undo`. With `false` the tool is not a step
-   * but code of the workflow, so it may use `flow`, and runs again on each replay.
+   * but code of the workflow, so it may use `flow`, and runs again on each replay. The SDK turns a tool's errors into
+   * text, so `retries` needs `errorFunction: null` on the tool.
    */
   readonly tools?: Readonly<Record<string, ToolStepOptions | false>>;
   /** Denies a tool call that nobody has approved within this time. Default: waits without end. */

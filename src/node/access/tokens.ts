@@ -10,8 +10,15 @@ import { messageOf, QuorateError } from '../../base/errors.ts';
 import { algorithm } from './signer.ts';
 
 export const ownIssuer = 'quorate';
+/**
+ * The lifetime of a token.
+ * @limit Clients and HTTP
+ */
 export const maxLifeMs = 366 * 86_400_000;
-/** It must fit into a header, also in base64. */
+/**
+ * Characters of a token, which must fit into a header, also in base64. Grant a prefix instead of many names.
+ * @limit Clients and HTTP
+ */
 export const maxTokenLength = 8_000;
 /** A provider's clock may be this far ahead. */
 const skewSeconds = 60;

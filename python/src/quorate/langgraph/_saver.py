@@ -53,6 +53,19 @@ def _ids(ids: Sequence[str]) -> set[str]:
 class MeshSaver(BaseCheckpointSaver[int]):
     """Keeps a graph's threads in the mesh, for `invoke` and `ainvoke`: `builder.compile(checkpointer=…)`.
 
+    It takes the asynchronous or the blocking client, and passes `langgraph-checkpoint-conformance`. A checkpoint
+    appears whole or not at all. Of a long value it stores only the changed bytes, unless `serde` encrypts them. Delta
+    channels work, but the beta transcript channels do not. A host whose clock is up to 5 s behind the last checkpoint
+    waits. Beyond that, its turn raises `ConflictError`.
+
+    `prune` keeps the newest checkpoint of the graph and of each subgraph call, and those that delta channels need.
+    Graphs may run meanwhile. Pruning, deleting and copying are not atomic, so repeat them after a crash.
+    `delete_for_runs` reads all threads, and also deletes writes that a delta channel needs.
+
+    To confine a client to its own threads, grant it one map and pass that as `name`. `MeshStore` and `MeshSession` can
+    share the map. Each value must fit into a map entry and into the grant's `maxBytes`, where a checkpoint's bytes
+    count a third more.
+
     Args:
         name: The map that holds the threads, and that a grant must name.
         serde: Default: LangGraph's serializer, without pickle.

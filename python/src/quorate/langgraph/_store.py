@@ -53,6 +53,9 @@ def _similarity(query: list[float], packed: bytes) -> float:
 class MeshStore(BaseStore):
     """Keeps memory across threads in the mesh: `builder.compile(store=…)`.
 
+    It has the filters of `InMemoryStore`, and no `ttl`. A search reads all items below its namespace, so keep
+    namespaces small.
+
     Args:
         name: The map that holds the items, and that a grant must name.
         index: As for `InMemoryStore`. With it, `search` ranks items by their similarity to its `query`.

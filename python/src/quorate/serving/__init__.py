@@ -1,4 +1,4 @@
-"""Agents, workflows and task workers in Python (docs/python-agents.md). The node keeps all that must last."""
+"""Agents, workflows and task workers in Python (docs/guide/python.md). The node keeps all that must last."""
 
 from ._agents import Agent, durable
 from ._flow import Approval, Flow

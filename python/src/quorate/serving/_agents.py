@@ -16,6 +16,18 @@ class Agent(Generic[T]):
     """One agent for each key. Its type parameter is its state: a dataclass, a pydantic model or a dict.
 
     Its public methods can be called. Other attributes last only until it sleeps or moves.
+
+    Without durable methods, calls run one at a time, and changes are stored before the reply. An exception drops
+    unsaved changes, unless a higher `concurrency` lets another call run. A state or list item that does not fit its
+    type fails the call, and the old state stays.
+
+    If the class has durable methods, only they may change the state, and only outside of steps. Any other change fails
+    its call. Each call fetches the state from the node, so keep large data in lists. Use alarms and streams inside
+    steps.
+
+    A value of a `default_factory` such as `uuid4` is stored by the first call that may change the state, and can differ
+    until then. A durable call journals it as the step `state defaults`, so let running calls end before you add such a
+    field. An empty collection needs no step.
     """
 
     lists = Lists()

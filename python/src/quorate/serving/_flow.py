@@ -39,6 +39,12 @@ class Flow:
 
     So all side effects, clocks and randomness belong in steps. `asyncio.gather`, `TaskGroup`, `Semaphore`, `sleep`
     and `timeout` are safe to use.
+
+    Awaiting the network outside a step fails the run. So does waiting for a lock, semaphore, queue or event that other
+    runs or steps share. Cancelling a wait withdraws it, but a step or child continues.
+
+    Do not depend on the order of a set. `asyncio.wait` and `as_completed` use one, so give them tasks that you have
+    created in order.
     """
 
     def __init__(self, run: Run) -> None:
@@ -60,6 +66,13 @@ class Flow:
     async def step(self, name: str, function: Callable[..., T], /, *args: Any, **options: Unpack[StepOptions]) -> T: ...
     async def step(self, name: str, function: Callable[..., Any], /, *args: Any, **options: Unpack[StepOptions]) -> Any:
         """Call `function(*args)`, and store its result. Raises `HandlerFailedError` when the last attempt has failed.
+
+        For a lambda that returns a dataclass or model, pass `returns`. A result that does not fit its type raises
+        `InvalidArgumentError`, but the step has happened, and its `undo` gets plain data.
+
+        When the run fails or is cancelled, a step in a thread runs to its end, and is then undone. An `async def` gets
+        `CancelledError`. If it lets that propagate, it is not undone, and must clean up itself. If it catches the error
+        and returns, it is undone.
 
         Args:
             retries: Default 0.

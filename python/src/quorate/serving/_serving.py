@@ -48,6 +48,16 @@ class Serving:
     ) -> Callable[[Handler], Handler]:
         """Define an agent. A function or plain class has the id `name`. A subclass of `Agent` exists for each key.
 
+        A single parameter gets the message, converted to its annotation. Several parameters, or keyword-only ones, get
+        its fields. If the message is an object, the annotations and the docstring describe a tool for models. Pydantic
+        must be 2.11 or newer, which the extra `pydantic` installs.
+
+        A generator streams its reply. A plain `def` runs in a thread, and an awaitable that it returns is awaited on
+        your loop. An exception reaches the caller with its type and message, and the logger `quorate` gets the
+        traceback.
+
+        The grant needs `serve` on the agent, or for a subclass of `Agent` on the prefix `KIND/`.
+
         Args:
             timeout: How long callers wait, unless they say otherwise. Default: a minute.
             idle: When an agent for a key falls asleep. Default: 30 seconds.
@@ -107,6 +117,8 @@ class Serving:
     ) -> Callable[[Coroutines], Coroutines]:
         """Define a workflow: an `async def` that takes a `Flow`, and then its input.
 
+        The grant needs `serve` on the workflow, and `start` on children that this process does not serve.
+
         Args:
             version: Raise it when you change the steps.
             since: The oldest version whose runs this code can continue.
@@ -126,7 +138,10 @@ class Serving:
         return define
 
     def worker(self, queue: str, *, concurrency: int = 1) -> Callable[[Handler], Handler]:
-        """Define what gets the input of each task, and returns its result. `quorate.current()` has the rest."""
+        """Define what gets the input of each task, and returns its result. `quorate.current()` has the rest.
+
+        The grant needs `work` on the queue.
+        """
         _check_name(queue)
 
         def define(code: Handler) -> Handler:
@@ -138,7 +153,15 @@ class Serving:
         return define
 
     async def serve(self, *, drain_timeout: Duration = 120) -> None:
-        """Serve until Ctrl-C or SIGTERM, and then let running work finish. A second signal has its usual effect."""
+        """Serve until Ctrl-C or SIGTERM, and then let running work finish. A second signal has its usual effect.
+
+        Any number of processes may serve a name, on any nodes. An agent without keys is on one node at a time while the
+        others stand by, and is unregistered when no process is left. If the processes of one node define a name
+        differently, the latest definition counts. None can replace what the node's own code defines.
+
+        Losing a process costs its work no attempt, but work that ends 16 processes in a row fails. The grant's
+        `maxBytes` limits each result.
+        """
         async with self._server(drain_timeout) as server:
             with _on_signal(server.drain):
                 await asyncio.wait([server.task])

@@ -37,6 +37,26 @@ const requestArgument = v.object({
  * Hosts a chat for each key, for the AI SDK's `useChat`. The mesh keeps the history, and another process finishes the
  * answer of one that dies. `settings` is called for each turn, and again when a turn is replayed.
  *
+ * @remarks
+ * **Turns** run one at a time. The page's history is ignored, and only its last message counts: a user's text, metadata
+ * and files as data URLs, a decision on a waiting call, or the output of a tool without `execute`.
+ *
+ * **An approval ends the turn**, so the agent can sleep until any tab answers. The first decision counts. A new
+ * message, even from an alarm, denies the calls that still wait.
+ *
+ * **A failed turn** keeps its question and its finished steps. The page gets a reason, also after a reload, and the log
+ * gets the error. Its run is `done`, with the result `{ type: 'error', errorText }`. Until the next turn, `rerun`
+ * continues from the first step that failed. A cancelled run keeps nothing. After a crash, only the model call or tool
+ * that was running starts again, and the new text replaces the old in the page.
+ *
+ * **Clients** with a grant for the agent may do what `respond` allows. Its methods `turn` and `send` refuse them, but
+ * such a call is kept as a failed run. Grant `methods: ['submit', 'view', 'halt']` to prevent that, or
+ * `methods: ['view']` for reading only.
+ *
+ * **A dev server** evaluates your module again after each edit, so pass `replace: true` here, and `reuse: true` to
+ * `createMesh`. Next.js also needs `serverExternalPackages: ['quorate']`. The process must keep running between
+ * requests, which rules out serverless functions.
+ *
  * @example
  * const chats = chatAgent(mesh, 'chat', ({ key }) => ({ model, tools, instructions: `You help ${key}.` }));
  * const route = async (request: Request) => chats.respond(await userOf(request), request);

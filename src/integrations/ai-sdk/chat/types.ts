@@ -27,7 +27,10 @@ export type ChatSettings<Tools extends ToolSet = ToolSet> = Omit<
 
 /** `idleMs` is 60,000 by default. */
 export interface ChatAgentOptions extends Pick<AgentKindOptions, 'idleMs' | 'replace' | 'placement' | 'requires'> {
-  /** How many earlier turns, each a question with its answer, the model reads. Default: all. */
+  /**
+   * How many earlier turns, each a question with its answer, the model reads. Default: all. Set it if a chat may
+   * outgrow the model's context.
+   */
   readonly promptTurns?: number;
   /** The largest message that a page may send, as JSON with its files. Default 4 MiB. */
   readonly maxMessageBytes?: number;
@@ -39,16 +42,27 @@ export interface ChatAgent extends AsyncDisposable {
    * Serves a request of a page. Take `key` from the user's session: nothing in the request chooses the chat.
    *
    * - `POST` starts a turn, and streams its answer.
-   * - `GET` streams the answer that is being written, or else the last one.
+   * - `GET` streams the answer that is being written, or else the last one. An empty chat gives status 204.
    * - `GET ?messages` returns the history as JSON, and `?messages=50` its end.
-   * - `GET ?changes` tells an `EventSource` when a turn begins.
+   * - `GET ?changes` tells an `EventSource` when it connects, and when a turn begins.
    * - `DELETE` stops the answer.
+   *
+   * @remarks
+   * Serve the route and the paths below it. Give `useChat` the result of `messages`, and `resume: true`. Over HTTP,
+   * `chat.stop()` only closes the connection, so send `DELETE`. `useChat` uploads all its messages, unless
+   * `prepareSendMessagesRequest` returns `{ body: { message: messages.at(-1), trigger, messageId } }`.
    */
   respond(key: string, request: Request): Promise<Response>;
   /** Returns the history, or its `last` messages. A turn that has not ended has its question, and an empty answer. */
   messages(key: string, options?: { readonly last?: number | undefined }): Promise<UIMessage[]>;
-  /** Starts a turn from the server, and resolves when it is stored. The run's result is the answer's last chunk. */
+  /**
+   * Starts a turn from the server, and resolves when it is stored. The run's result is the answer's last chunk. The
+   * text becomes a user's message with `metadata: { from: 'server' }`, which no page can set. An alarm's turn is shown
+   * only once it has begun.
+   */
   send(key: string, text: string, options?: { readonly idempotencyKey?: string }): Promise<WorkflowRun<Ending>>;
-  /** Ends the turns that run or wait. The history keeps what they have said so far. */
+  /**
+   * Ends the turns that run or wait. The history keeps what they have said so far. A stuck or paused run is cancelled.
+   */
   stop(key: string): Promise<void>;
 }
