@@ -45,6 +45,11 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
   readonly loss?: number;
   /** How many of the first nodes are validators, which decide locks and votes. Default 4, or all if there are fewer. */
   readonly validators?: number;
+  /**
+   * Keeps virtual time from running ahead of the real clock, so that the test can wait for real I/O, such as a Python
+   * process. The seed then no longer decides the whole run. Default false.
+   */
+  readonly realTime?: boolean;
 }
 
 const maxNodes = 100;
@@ -74,6 +79,7 @@ const schema = v.object({
   zoneLatency: v.optional(latency),
   loss: v.optional(numberFrom(0, 0.9), 0),
   validators: v.optional(wholeFrom(1, 64)),
+  realTime: v.optional(v.boolean('must be true or false'), false),
 });
 
 export interface ResolvedSimulation {
@@ -83,6 +89,7 @@ export interface ResolvedSimulation {
   readonly zoneLatency?: Latency | undefined;
   readonly loss: number;
   readonly validators: number;
+  readonly realTime: boolean;
 }
 
 /** Validates the options. Throws `INVALID_OPTIONS` (with `data.fields`), or `INVALID_ARGUMENT` for an unknown one. */
@@ -94,6 +101,7 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
     zoneLatency: true,
     loss: true,
     validators: true,
+    realTime: true,
   });
   const parsed = v.safeParse(schema, options);
   if (!parsed.success) throw wrongOptions(problemsIn(parsed.issues));

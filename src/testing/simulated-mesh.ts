@@ -5,6 +5,7 @@
  * A test that awaits only simulated nodes is deterministic.
  */
 
+import { setTimeout as realPause } from 'node:timers/promises';
 import { loadCron } from '../agents/schedules/calendar.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
@@ -73,11 +74,13 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
    */
   restart(node: Mesh): Promise<Mesh>;
+  /** Stops all nodes and the virtual clock, as `await using` does. */
+  stop(): Promise<void>;
 }
 
 /**
  * Starts a mesh of simulated nodes in this process, and resolves when all of them know each other.
- * Virtual time runs until the simulation is disposed of.
+ * Virtual time runs until the simulation is stopped or disposed of.
  * Throws `INVALID_OPTIONS` for invalid options, `INVALID_ARGUMENT` for unknown ones, and `TIMED_OUT` if the
  * simulated network is too poor for the nodes to find each other.
  *
@@ -98,7 +101,7 @@ export async function startSimulation(options: ResolvedSimulation, extend?: Exte
   try {
     await simulation.start();
   } catch (error) {
-    await simulation[Symbol.asyncDispose]();
+    await simulation.stop();
     throw error;
   }
   return simulation;
@@ -121,6 +124,8 @@ interface PersistentNode {
 
 /** The virtual milliseconds per step. The event loop gets a turn between steps. */
 const stepMs = 1_000;
+/** The same with `realTime`, where a real pause of this length follows each step. */
+const realStepMs = 5;
 /** The timeout for nodes to find each other, in virtual milliseconds. With a latency of 1 s they need about 30 s. */
 const longestStartMs = 10 * 60_000;
 /** A node connects to every bootstrap address. Without this bound, a broadcast would cost O(n²) messages. */
@@ -138,7 +143,7 @@ class Simulation implements SimulatedMesh {
   #isOver = false;
 
   constructor(
-    { nodes, seed, latency, zoneLatency = latency, loss, validators }: ResolvedSimulation,
+    { nodes, seed, latency, zoneLatency = latency, loss, validators, realTime }: ResolvedSimulation,
     extend?: ExtendHost,
   ) {
     this.#extend = extend;
@@ -163,7 +168,7 @@ class Simulation implements SimulatedMesh {
       const disks = [new SimulatedDisk(this.#world.clock), new SimulatedDisk(this.#world.clock)];
       return { identity, options: { ...options, coordination }, epoch: 0, disks, network: undefined, mesh: undefined };
     });
-    this.#time = this.#letTimePass();
+    this.#time = this.#letTimePass(realTime);
   }
 
   async start(): Promise<void> {
@@ -233,7 +238,11 @@ class Simulation implements SimulatedMesh {
     return this.#boot(persistent);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async stop(): Promise<void> {
     for (const network of this.#world.networks) this.#world.resume(network);
     await Promise.all(this.#meshes.map((mesh) => mesh.stop()));
     this.#isOver = true;
@@ -303,10 +312,11 @@ class Simulation implements SimulatedMesh {
     );
   }
 
-  async #letTimePass(): Promise<void> {
+  async #letTimePass(realTime: boolean): Promise<void> {
     while (!this.#isOver) {
       try {
-        await this.#world.run(stepMs);
+        await this.#world.run(realTime ? realStepMs : stepMs);
+        if (realTime) await realPause(realStepMs);
       } catch (error) {
         // Rethrow as an uncaught exception, as a real timer would.
         queueMicrotask(() => {
