@@ -156,7 +156,7 @@ export default {
     rule(
       'examples-use-the-package',
       'An example must work when copied into another project.',
-      { path: '^examples/' },
+      { path: '^(examples|templates)/' },
       { path: [`^src/(?!${entry})`, '^(test|bench|scripts)/'] },
     ),
     rule(

@@ -1,16 +1,38 @@
-// A chat whose answer survives `kill -9`. This does unattended what you can do in a browser: see chat/README.md.
+// A chat whose answer survives `kill -9`. This runs three processes of the project that `quorate init` writes, and does
+// what you can do in its page.
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import type { UIMessageChunk } from 'ai';
 import { connect } from 'quorate/client';
 import { chatTransport } from 'quorate/react';
-import { startHosts } from './chat/hosts.ts';
-import { story } from './chat/model.ts';
+import { story } from '../templates/chat/scripted-model.ts';
 
-await using hosts = await startHosts();
-const token = async () => (await fetch(`${hosts.url}token`, { headers: { cookie: 'demo-user=ada' } })).text();
-using client = connect(hosts.url, { token });
+await using servers = new AsyncDisposableStack();
 
-const text = 'Who keeps the light?';
+async function startServer(): Promise<string> {
+  const server = spawn(process.execPath, [...process.execArgv, 'server.ts'], {
+    cwd: join(import.meta.dirname, '../templates/chat'),
+    env: { ...process.env, PORT: '0', MESH: 'example-chat', MODEL_KEY: '', MODEL_URL: '' },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  servers.defer(async () => {
+    if (server.kill()) await once(server, 'exit');
+  });
+  for await (const line of createInterface(server.stdout)) {
+    const [url] = /http:\S+/.exec(line) ?? [];
+    if (url !== undefined) return url;
+  }
+  throw new Error(`Process ${server.pid} ended before it had joined the mesh.`);
+}
+
+const urls = await Promise.all([startServer(), startServer(), startServer()]);
+const token = await (await fetch(`${urls[0]}token?user=ada`)).text();
+using client = connect(urls, { token });
+
+const text = 'Tell me a story';
 const messages = [{ id: crypto.randomUUID(), role: 'user', parts: [{ type: 'text', text }] }];
 console.log(`> ${text}`);
 const chunks: AsyncIterable<UIMessageChunk> = await chatTransport(client, 'chat', 'ada').sendMessages({ messages });
@@ -34,6 +56,7 @@ for await (const chunk of chunks) {
   }
 }
 
-assert.ok(isKilled && answer.endsWith(story) && answer.lastIndexOf('You ask “') === 0);
+assert.ok(isKilled);
+assert.equal(answer, story);
 await assert.rejects(chatTransport(client, 'chat', 'bob').sendMessages({ messages }), { code: 'NOT_PERMITTED' });
 console.log("\n[The answer is whole. Ada's token does not open Bob's chat.]");

@@ -29,7 +29,7 @@ interface Check {
 }
 
 const root = join(import.meta.dirname, '..');
-const importedFolders = ['src', 'test', 'bench', 'examples', 'scripts'];
+const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 /** Only a check that hangs takes so long, also on a slow and busy machine. */
 const limitMinutes = 60;
 

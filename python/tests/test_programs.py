@@ -10,5 +10,6 @@ import pytest
 @pytest.mark.parametrize("check", [["check"], ["format", "--check"]])
 def test_lint(check):
     ruff = [sys.executable, "-m", "ruff", *check, "--config", "pyproject.toml"]
-    done = subprocess.run([*ruff, "../examples/python-search", "../bench/python"], cwd=Path(__file__).parents[1])
+    folders = ["../examples/python-search", "../bench/python", "../templates/python"]
+    done = subprocess.run([*ruff, *folders], cwd=Path(__file__).parents[1])
     assert done.returncode == 0

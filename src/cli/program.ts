@@ -16,6 +16,7 @@ import { backup, recover } from './commands/backup.ts';
 import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
+import { init } from './commands/init.ts';
 import { keygen } from './commands/keygen.ts';
 import { lock } from './commands/lock.ts';
 import { mcp } from './commands/mcp.ts';
@@ -41,7 +42,7 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
 
 /** All commands, under the headings of the help. */
 const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
-  ['A node:', [up, keygen, backup, restore, recover, demo]],
+  ['A node:', [init, up, keygen, backup, restore, recover, demo]],
   ...Object.entries(operationsByHeading).map(([heading, all]) => [heading, all.flatMap(commandsOf)] as const),
   ['Agreement:', [verify]],
   ['Its mesh:', [mcp, repo]],

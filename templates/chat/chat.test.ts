@@ -1,0 +1,47 @@
+// These tests run three nodes in one process, on a simulated network and in virtual time.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isTextUIPart, isToolUIPart } from 'ai';
+import { simulateMesh } from 'quorate/testing';
+import { defineChat, tokenFor } from './chat.ts';
+import { scriptedModel, story } from './scripted-model.ts';
+
+test('another node finishes the answer of one that crashes', async (t) => {
+  const sim = await simulateMesh({ nodes: 3 });
+  t.after(() => sim.stop());
+  const [first, second] = sim.nodes;
+  const model = scriptedModel((ms) => sim.advance(ms));
+
+  const turn = await defineChat(first, model).send('ada', 'Tell me a story');
+  await sim.advance(1_000); // The story takes more than four seconds.
+  sim.crash(first);
+
+  const chats = defineChat(second, model);
+  await second.workflows.get(turn.id).result();
+  const parts = (await chats.messages('ada')).flatMap((message) => message.parts);
+  const texts = parts.filter(isTextUIPart).map((part) => part.text);
+  assert.deepEqual(texts, ['Tell me a story', story]);
+});
+
+test('a booking waits for its approval', async (t) => {
+  const sim = await simulateMesh({ nodes: 3 });
+  t.after(() => sim.stop());
+  const [mesh] = sim.nodes;
+  const model = scriptedModel((ms) => sim.advance(ms));
+  const chats = defineChat(mesh, model);
+
+  const turn = await chats.send('ada', 'Book a room in Rome');
+  await turn.result();
+  const [, answer] = await chats.messages('ada');
+  assert.equal(answer?.parts.find(isToolUIPart)?.state, 'approval-requested');
+});
+
+test("a token opens only its user's chat", async (t) => {
+  const sim = await simulateMesh({ nodes: 3 });
+  t.after(() => sim.stop());
+  const [first, second] = sim.nodes;
+
+  const ada = await second.access.verify(await tokenFor(first, 'ada'));
+  assert.ok(ada.may({ verb: 'read', resource: 'agents', name: 'chat/ada' }));
+  assert.ok(!ada.may({ verb: 'read', resource: 'agents', name: 'chat/bob' }));
+});

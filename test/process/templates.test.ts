@@ -1,0 +1,161 @@
+/** The projects of `quorate init`, with their own tarball of Quorate. Their other packages are this repository's. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { promisify } from 'node:util';
+import type { Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { story } from '../../templates/chat/scripted-model.ts';
+import { cli } from '../programs.ts';
+import { chromiumProgram, startBrowser } from './pages.ts';
+
+const home = mkdtempSync(join(tmpdir(), 'quorate-init-'));
+const chat = join(home, "My chat's #1");
+const installedCli = join(chat, 'node_modules/quorate/dist/cli/main.js');
+const env = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MODEL_'))),
+  PORT: '0',
+  QUORATE_STATE_DIR: join(home, 'state'),
+  QUORATE_RUNTIME_DIR: join(home, 'run'),
+};
+
+const run = async (cwd: string, program: string, ...args: string[]): Promise<string> =>
+  (await promisify(execFile)(program, args, { cwd, env })).stdout;
+const quorate = (...args: string[]): Promise<string> => run(home, process.execPath, installedCli, ...args);
+
+async function init(program: string, folder: string, ...flags: string[]): Promise<void> {
+  mkdirSync(join(folder, 'node_modules/quorate'), { recursive: true });
+  const { next } = JSON.parse(await run(folder, process.execPath, program, 'init', '.', '--json', ...flags));
+  expect(next).toEqual(['npm install', 'npm start']);
+  await run(folder, 'tar', '-xzf', 'vendor/quorate.tgz', '-C', 'node_modules/quorate', '--strip-components=1');
+}
+
+/** Runs the command of `npm start` until the test ends. */
+async function start(cwd: string) {
+  const [, ...args] = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8')).scripts.start.split(' ');
+  const child = spawn(process.execPath, args, { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const closed = once(child, 'close');
+  async function end(signal: NodeJS.Signals): Promise<number | null> {
+    child.kill(signal);
+    return (await closed)[0];
+  }
+  onTestFinished(async () => void (await end('SIGKILL')));
+  let out = '';
+  child.stdout.on('data', (text) => {
+    out += text;
+  });
+  await expect.poll(() => out.includes(`${child.pid}`) || child.exitCode !== null).toBe(true);
+  expect(child.exitCode).toBeNull();
+  return { pid: child.pid, port: Number(/:(\d+)\//.exec(out)?.[1]), out: () => out, end };
+}
+
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Names a provider in .env, which answers with the key that it got. */
+async function addKey(folder: string): Promise<void> {
+  const provider = createHttpServer(({ headers }, response) => {
+    response.end(JSON.stringify({ choices: [{ message: { content: headers.authorization }, finish_reason: 'stop' }] }));
+  });
+  appendFileSync(join(folder, '.env'), `MODEL_URL=${await listen(provider)}\nMODEL_KEY=sesame\n`);
+}
+
+beforeAll(async () => {
+  symlinkSync(join(import.meta.dirname, '../../node_modules'), join(home, 'node_modules'), 'junction');
+  await init(cli, chat);
+});
+afterAll(() => rmSync(home, { recursive: true, maxRetries: 5 }));
+
+it('chat: passes its tests, can be backed up, and stops on SIGTERM', async () => {
+  expect(await run(chat, 'npm', 'test')).toContain('pass 3');
+  const server = await start(chat);
+  expect(server.out()).toContain('.env');
+  expect((await fetch(`http://127.0.0.1:${server.port}/token`)).status).toBe(401);
+  expect((await fetch(`http://127.0.0.1:${server.port}/token?user=ada`)).status).toBe(200);
+  expect(await quorate('backup', 'chat.backup', '--node', 'my-chat-s-1')).toContain('Backed up');
+  expect(await server.end('SIGTERM')).toBe(0);
+});
+
+it('worker: passes its test, uses the key in .env, and stops on SIGTERM', async () => {
+  const folder = join(home, 'worker');
+  await init(installedCli, folder, '--template', 'worker');
+  expect(await run(folder, 'npm', 'test')).toContain('pass 1');
+  await addKey(folder);
+  const worker = await start(folder);
+  await quorate('tasks', 'add', 'summaries', 'A text.', '--node', 'worker');
+  await expect.poll(worker.out).toContain('Bearer sesame');
+  expect(await worker.end('SIGTERM')).toBe(0);
+});
+
+it('python: installs, passes its test, uses the key in .env, and stops on SIGTERM', async () => {
+  const folder = join(home, 'python');
+  await init(installedCli, folder, '--template', 'python');
+  await run(folder, 'npm', 'run', 'postinstall');
+  expect(await run(folder, 'npm', 'test')).toContain('pass 1');
+  await addKey(folder);
+  const node = await start(folder);
+  const reply = await quorate('call', 'notebook/ada', 'A text.', '--method', 'add', '--node', 'python');
+  expect(reply).toContain('Bearer sesame');
+  expect(await node.end('SIGTERM')).toBe(0);
+});
+
+async function ask(page: Page, question: string): Promise<void> {
+  await page.getByLabel('Message').fill(question);
+  await page.getByRole('button', { name: 'Send' }).click();
+  await page.getByText('Written by process').waitFor();
+}
+
+async function conversation(page: Page): Promise<string[]> {
+  const shown = await page.waitForFunction(`document.querySelector('[type=submit]:enabled') &&
+    [...document.querySelectorAll('article p, [role=alert]')].map((one) => one.textContent)`);
+  return (await shown.jsonValue()) as string[];
+}
+
+it.skipIf(chromiumProgram === undefined)('chat: keeps two users apart, and goes on after a kill', async () => {
+  const [browser, ...servers] = await Promise.all([startBrowser(), start(chat), start(chat)]);
+  onTestFinished(() => browser.close());
+  let [current] = servers;
+  const url = await listen(
+    createServer((socket) => pipeline(socket, connect(current.port, '127.0.0.1'), socket, () => socket.destroy())),
+  );
+  const errors: Error[] = [];
+  async function signIn(user: string): Promise<Page> {
+    const page = await browser.newPage();
+    page.setDefaultTimeout(120_000);
+    page.on('pageerror', (error) => errors.push(error));
+    await page.goto(url);
+    await page.getByRole('link', { name: user }).click();
+    await page.getByText(`Hello, ${user}`).waitFor();
+    return page;
+  }
+  const [ada, bob] = await Promise.all([signIn('ada'), signIn('bob')]);
+  const [hers, his] = ['Who keeps the <b>light</b>? <img src=x> 🕯️', 'Book a room in Rome'];
+
+  await ask(bob, his);
+  await ask(ada, hers);
+  current = servers[1];
+  await servers[0].end('SIGKILL');
+  await bob.reload();
+  await bob.getByRole('button', { name: 'Approve' }).click();
+  await bob.getByText('is booked').waitFor();
+  expect(await conversation(bob)).toEqual([his, 'I found a room in Rome.', 'Your room in Rome is booked.']);
+  expect(await conversation(ada)).toEqual([hers, story]);
+  expect(await ada.locator('main :is(b, img)').count()).toBe(0);
+  expect(await quorate('map', 'list', 'bookings')).toMatch(/bob.*Rome/);
+
+  // Bob's page asks for Ada's chat, with his token.
+  await bob.route(/\/user\?/, (route) => route.fulfill({ body: 'ada' }));
+  await bob.reload();
+  expect(await bob.getByRole('alert').textContent()).toMatch(/grant/);
+  expect(await bob.locator('article').count()).toBe(0);
+  expect(errors).toEqual([]);
+  expect(await current.end('SIGTERM')).toBe(0);
+});
