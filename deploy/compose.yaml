@@ -1,4 +1,5 @@
 # Three nodes of one mesh. First run: echo "QUORATE_NETWORK_KEY=$(quorate keygen --network)" > deploy/.env
+# Then: docker compose -f deploy/compose.yaml up
 name: quorate
 
 x-node: &node

@@ -21,6 +21,7 @@ metadata:
   labels: { app: quorate }
 spec:
   serviceName: quorate
+  # Add pods as you like. For fewer than three, shorten the bootstrap list too.
   replicas: 3
   # After an outage, no pod is ready until others have started, so start them in parallel. Updates still go one pod at a time.
   podManagementPolicy: Parallel

@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- redeploy [--installs DIR]`: three hosts in network namespaces, set up as docs/deploy.md says, work
+ * `npm run soak -- redeploy [--installs DIR]`: three hosts in network namespaces, set up as docs/operations/deploy.md says, work
  * under load through an upgrade from the released commit, restarts, a wiped first host and an edited list. Nothing that
  * was acknowledged may be lost. It installs the last commit, not the working tree. `--installs` keeps the installed
  * packages for the next run. It needs root, `iproute2`, `nftables` and `curl`.

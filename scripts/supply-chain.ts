@@ -45,7 +45,7 @@ export function installedPackages(): LockedPackage[] {
   return packagesIn(folders);
 }
 
-/** The licences that docs/dependencies.md promises. */
+/** The licences that docs/contributing/dependencies.md promises. */
 const permissive = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'BlueOak-1.0.0', 'ISC', 'MIT'];
 
 /** Returns why these packages should not reach users. */

@@ -46,9 +46,9 @@ class Ports {
   /** What a host is told, as its process here has to be told it. */
   async translate(text: string, host: string): Promise<string> {
     let translated = text;
-    for (const [place, name = '', port = ''] of text.matchAll(/(?<![\w.])([\w.-]+):(\d+)(?!\w)/g)) {
+    for (const [place, name = '', mark, port] of text.matchAll(/(?<![\w.])([\w.-]+)(:|\/tcp\/)(\d+)(?!\w)/g)) {
       const own = name === '0.0.0.0' || name === '127.0.0.1';
-      translated = translated.replace(place, `127.0.0.1:${await this.of(`${own ? host : name}:${port}`)}`);
+      translated = translated.replace(place, `127.0.0.1${mark}${await this.of(`${own ? host : name}:${port}`)}`);
     }
     return translated;
   }
@@ -161,9 +161,9 @@ test('a node is not ready while its agents load, and can be stopped meanwhile', 
   await stop(node);
 });
 
-test('systemd starts a node with the file of settings that docs/deploy.md shows', async () => {
+test('systemd starts a node with the file of settings that docs/operations/deploy.md shows', async () => {
   const unit = read('deploy/quorate.service');
-  const settings = /^```ini \/etc\/quorate\/node.env\n([\s\S]*?)^```$/m.exec(read('docs/deploy.md'))?.[1] ?? '';
+  const settings = /^```ini \/etc\/quorate\/node.env\n([\s\S]*?)^```$/m.exec(read('docs/operations/deploy.md'))?.[1] ?? '';
   const variables = new Map(settings.split('\n').map((line) => line.split(/=(.*)/) as [string, string]));
   const line = /^ExecStart=\/usr\/bin\/env quorate (.*)$/m.exec(unit)?.[1] ?? '';
   // As systemd does it: `${NAME}` is one word, and `$NAME` as many as there are.

@@ -1,4 +1,4 @@
-/** Runs a node on one host as systemd runs `deploy/quorate.service`, with the settings of docs/deploy.md. */
+/** Runs a node on one host as systemd runs `deploy/quorate.service`, with the settings of docs/operations/deploy.md. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, rmSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Hosts that are set up as docs/deploy.md says, and the single steps that an operator or a fault can take on them. */
+/** Hosts that are set up as docs/operations/deploy.md says, and the single steps that an operator or a fault can take on them. */
 
 import type { Mesh, MeshOptions } from '../../../src/index.ts';
 import { type Layout, layouts, port } from './layouts.ts';

@@ -1,4 +1,4 @@
-/** The ways in which docs/deploy.md and docs/machines.md let hosts find each other. */
+/** The ways in which docs/operations/deploy.md lets hosts find each other. */
 import type { Machine } from './machine/world.ts';
 
 interface Host {

@@ -17,7 +17,7 @@ interface Subject {
 }
 export type CheckedHost = Subject['host'];
 
-/** What docs/deploy.md tells operators to allow. */
+/** What docs/operations/deploy.md tells operators to allow. */
 export const longestStopMs = 60_000;
 /** A stop among hosts that all answer has nothing to wait for so long. */
 const promptStopMs = 8_000;
