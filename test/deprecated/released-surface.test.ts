@@ -14,7 +14,7 @@ import { typesOf } from '../releases/surface/types.ts';
 /** One object that is both a promise and iterable. The comparison knows only alternatives; see deprecated.test.ts. */
 const entries = '@StrongMap .entries ()';
 
-/** The differences that stay. CHANGELOG.md names each that a program can notice. */
+/** The differences that stay. CHANGELOG.md or docs/contributing/compatibility.md names each that shows. */
 const accepted: Readonly<Record<string, readonly string[]>> = {
   d54ad5b0: [
     entries,

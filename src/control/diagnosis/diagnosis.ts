@@ -80,7 +80,7 @@ function checkVersions({ membership }: Mesh): Finding {
   if (old.length === 0) return ok(check, `all nodes run quorate ${firstThree(builds)}`);
   const names = old.map((member) => `${membership.nameOf(member.id)} with ${describeVersion(member)}`);
   const found = `others run quorate ${firstThree(builds)}, and these an older one: ${firstThree(names)}`;
-  return warn(check, found, 'Upgrade them. CHANGELOG.md lists the changes, and docs/upgrading.md describes the order.');
+  return warn(check, found, 'Upgrade them. docs/operations/upgrading.md has the steps.');
 }
 
 const firstThree = (all: readonly string[]): string =>

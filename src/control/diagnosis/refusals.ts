@@ -12,7 +12,7 @@ const adviceOnJoining: Readonly<Record<string, string>> = {
   WRONG_NETWORK_KEY: 'If it belongs here, start it with the key of this node (--network-key-file, or networkKey).',
   WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
   WRONG_VERSION:
-    'Upgrade the older node. If the two cannot share a mesh, stop all nodes, upgrade them, and start them again (docs/upgrading.md).',
+    'Upgrade the older node. If the two cannot share a mesh, stop all nodes, upgrade them, and start them again (docs/operations/upgrading.md).',
   NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes. An excluded node needs a new data directory.',
   IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
 };
@@ -29,7 +29,7 @@ const advice: readonly (readonly [reason: RegExp, advice: string])[] = [
   ],
   [/^refused: version$/, 'A node runs another version of quorate. Upgrade the older ones.'],
   [/^refused: not allowed$/, 'Other nodes allow a member that this one does not. Give all nodes the same --allow.'],
-  [/^refused: (feed|total) /, 'The shared state has reached a limit. docs/scale.md says what grows.'],
+  [/^refused: (feed|total) /, 'The shared state has reached a limit. docs/protocol/feeds.md lists the limits.'],
   [
     /^agreement: (foreign-request|this group gives way)|^coordination: another group$/,
     "A node follows, or has followed, another group of validators. Compare 'quorate validators' on the nodes.",
@@ -41,7 +41,7 @@ const advice: readonly (readonly [reason: RegExp, advice: string])[] = [
   ],
   [
     /^agreement: (too-large|malformed|impersonation|bad-)|^(banned|gossip|membership|messaging): |^(invalid|proof|quarantined)$|(malformed entry|: violation)$|: frame | hello/,
-    'A peer sends data that is not valid; SECURITY.md describes what a malicious peer can do.',
+    'A peer sends data that is not valid; docs/contributing/threat-model.md describes what a malicious peer can do.',
   ],
 ];
 const otherwise = "If the number keeps rising, see the log and the 'refused' event of this node.";

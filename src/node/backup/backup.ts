@@ -44,9 +44,13 @@ export interface BackupOptions extends EncryptionOptions {
 
 export interface RestoreOptions extends EncryptionOptions {
   /**
-   * Required if the node was a validator.
-   * - `alone`: it was the only validator, and continues from the state in the backup.
-   * - `new`: there are others. It gets a new identity, and does not vote until it is made a validator.
+   * Required if the node was a validator, because it has lost the votes that it cast after the backup.
+   * - `alone`: it was the only validator, and continues from the state in the backup. Fencing tokens that were issued
+   *   after the backup are issued again, which `recoverDataDir` avoids. If other nodes have become validators since,
+   *   start an empty node instead.
+   * - `new`: there are others. It gets a new identity, and does not vote until it is made a validator, which is
+   *   automatic by default. A hybrid node that was one of several validators of the mesh needs this, and loses what it
+   *   decided alone for its zone.
    */
   readonly validator?: 'alone' | 'new';
 }
@@ -73,6 +77,14 @@ const backupArguments = v.object({
  * Copies the node's data from `dataDir` into one new file (mode 0600), and checks it on the way. The node may be running.
  * The file contains the node's private key. With an encryption key, it is encrypted.
  * Throws `KEY_INVALID`, `DATA_DIR_UNUSABLE`, or `INVALID_ARGUMENT` if the file exists.
+ *
+ * @remarks
+ * The file holds the node's shared documents and its copy of the supervised agents. Only a validator's backup also
+ * holds the agreed state, with all large values except cold ones. Exclusions and the network key are left out.
+ *
+ * Rows are checked against the digest that the validators signed, and values against their hashes, here and at a
+ * restore. Both stream the data, and hold at most one whole document in memory. While a backup runs, the node's files
+ * grow by all that it writes.
  *
  * @example
  * await backupDataDir('./node-1', '/mnt/backup/node-1');
@@ -123,6 +135,9 @@ function notWritten(file: string, error: unknown): QuorateError {
  * Creates a data directory from a backup. Returns the id, mesh and zone of the restored node.
  * Throws `INVALID_ARGUMENT` if the file is not a backup or is damaged, or if `validator` is missing or does not match it.
  * Throws `KEY_INVALID`, `DATA_DIR_LOCKED`, or `DATA_DIR_UNUSABLE`, for example if the directory already holds a node.
+ *
+ * @remarks
+ * This brings back one node. To bring back a mesh, use `recoverDataDir`. A damaged file leaves no node behind.
  *
  * @example
  * await restoreDataDir('/mnt/backup/node-1', './node-1');

@@ -46,7 +46,7 @@ import {
 } from './recover.ts';
 
 export interface ArchiveRestoreOptions {
-  /** The point to restore. Default: the latest. */
+  /** The point to restore. Default: the latest, which a time in the future also gives. */
   readonly at?: Date | number | undefined;
   /** Chooses among several meshes in the archive. A zone of a hybrid mesh is `MESH/ZONE`. */
   readonly mesh?: string | undefined;
@@ -124,6 +124,14 @@ export async function listArchive(
  * `archive`, and then the other nodes. Fencing tokens keep rising. The archive is only read.
  *
  * Throws `NOT_FOUND` if the archive lacks that point, `ARCHIVE_UNAVAILABLE`, `KEY_INVALID`, and as `recoverDataDir` does.
+ *
+ * @remarks
+ * The data is checked against the validators' signatures. Those cannot show that the newest objects were removed, so
+ * check `asOf` as well as `losses`.
+ *
+ * The restored mesh copies its large values into its own part of the archive, so the store holds them twice until the
+ * retention has passed. Supervised agents wait about 17 s for a former host that had crashed. A stream offset from
+ * after the restored point is refused.
  *
  * @example
  * await restoreFromArchive('s3://bucket/prod', './node-1', { at: new Date('2026-03-01T09:00Z') });

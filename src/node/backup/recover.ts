@@ -80,6 +80,11 @@ const maxAheadMs = 3_600_000;
  * Throws `INVALID_ARGUMENT` if the node was not a validator, `STATE_MACHINE_MISSING`, `DATA_DIR_LOCKED`,
  * `KEY_INVALID` and `DATA_DIR_UNUSABLE`.
  *
+ * @remarks
+ * Start this node first. The others then follow it, whether their disks are empty or not. The exceptions are a
+ * validator that has more than the recovered one, and a node whose options name the validators or the group. They are
+ * not ready until you choose a group with `coordination.validators.follow`.
+ *
  * @example
  * await recoverDataDir('./node-1', { backup: '/mnt/backup/node-1' });
  */
@@ -244,7 +249,7 @@ async function noNode(dataDir: string): Promise<QuorateError> {
 }
 
 function noValidator(source: string): QuorateError {
-  const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was. If none is left, start one host with an empty directory and --found now, and run 'quorate validators follow' with its group.`;
+  const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was: its directory has a folder named 'validator'. If none is left and there is no archive, start one host with an empty directory and --found now, and run 'quorate validators follow' with its group.`;
   return new QuorateError('INVALID_ARGUMENT', message, { source });
 }
 

@@ -32,7 +32,7 @@ import { checkRows, countColdValues, countDamagedChunks, rootIn, ScratchStore, s
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
 const lostVotes =
-  'The node cannot start without its votes. Put back the log exactly as the validator left it, or replace the validator. "Backups" in docs/data.md says how.';
+  'The node cannot start without its votes. Put back the log exactly as the validator left it, or replace the validator. docs/operations/validators.md says how.';
 
 /**
  * Checks whether a node can start with the files in `dataDir`. Returns a finding of level `fail` for each file that

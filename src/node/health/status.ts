@@ -57,22 +57,32 @@ export interface MeshStatus {
   readonly addresses: readonly string[];
   /** The addresses at which the last attempt to join failed, and why. */
   readonly joinFailures: readonly { readonly address: string; readonly code: ErrorCode; readonly message: string }[];
-  /** Nodes this one has a connection with. */
+  /**
+   * The nodes that this one is connected to: about ten and the validators, or all members on a validator or in a small
+   * mesh. If it is empty although there are other members, this node is cut off.
+   */
   readonly peers: readonly PeerStatus[];
-  /** How many members are in each state, this node included. */
+  /**
+   * How many members are in each state, this node included. If one stays `suspect` or `unreachable`, `quorate members
+   * --why NODE` says which nodes cannot reach it.
+   */
   readonly members: Readonly<Record<MemberState, number>>;
   readonly agents: { readonly here: number; readonly total: number };
   readonly feeds: readonly FeedStatus[];
   readonly calls: {
-    /** Calls sent by this node and not yet answered. */
+    /** Calls sent by this node and not yet answered. If it keeps growing, an agent does not answer. */
     readonly pending: number;
+    /** If `queued` keeps growing, there are too few agents, or a handler hangs. */
     readonly mailboxes: readonly MailboxStatus[];
     /** The calls since the start that this node retried, and that it rejected before they reached an agent. */
     readonly retried: number;
     readonly refused: number;
   };
   readonly lag: {
-    /** How late this process's timers fire, in milliseconds, as reported to the nodes that observe it. */
+    /**
+     * How late this process's timers fire, in milliseconds, as reported to the nodes that observe it. Below 100 is
+     * normal. Above 400, something blocks the event loop.
+     */
     readonly eventLoopMs: number;
     /** The number of neighbours whose feeds differ from this node's. It should fall to 0 when no node writes. */
     readonly feedsBehind: number;
@@ -84,7 +94,10 @@ export interface MeshStatus {
   /** The breakers, limits and monitors that this process created. */
   readonly infrastructure: InfrastructureStatus;
   readonly traffic: { readonly bytesSent: number; readonly bytesReceived: number };
-  /** How often input from outside was refused, by reason. */
+  /**
+   * How often input from outside was refused, by reason. `unknown-epoch` and `not-a-member` are normal while the
+   * validators change. `quorate doctor` explains the others.
+   */
   readonly refused: Readonly<Record<string, number>>;
   /** The most recent refusals and their sources. */
   readonly lastRefused: readonly Refusal[];

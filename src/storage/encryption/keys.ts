@@ -13,7 +13,10 @@ import { Cipher, keyBytes } from './cipher.ts';
 export type EncryptionKey = string | readonly string[];
 
 export interface EncryptionOptions {
-  /** The key for encryption at rest, or `[new, ...old]`. Default: `QUORATE_ENCRYPTION_KEY` or `QUORATE_ENCRYPTION_KEY_FILE`. */
+  /**
+   * The key for encryption at rest, or `[new, ...old]`. What is written is encrypted with the first key, even if what
+   * is read is plain. Default: `QUORATE_ENCRYPTION_KEY` or `QUORATE_ENCRYPTION_KEY_FILE`, as in `createMesh`.
+   */
   readonly encryptionKey?: string | readonly string[] | undefined;
 }
 

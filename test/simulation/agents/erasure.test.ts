@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/node/mesh.ts';
 import { NodesOnDisk } from './nodes-on-disk.ts';
 
-/** As docs/data.md promises. */
+/** As docs/operations/storage.md promises. */
 const boundMs = 15 * 60_000;
 /** SQLite's thread works in real time. Virtual time stands still meanwhile. */
 const forThread = { timeout: 20_000, interval: 250 };

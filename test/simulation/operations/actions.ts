@@ -5,7 +5,7 @@ import { type Deployment, type Ending, type Host, namesOf } from './deployment.t
 import type { File } from './machine/disk.ts';
 import type { Program } from './program.ts';
 
-/** docs/data.md: of hosts that start further apart, the first may use its older state of an agent. */
+/** docs/operations/storage.md: of hosts that start further apart, the first may use its older state of an agent. */
 const togetherMs = 2_000;
 
 /** Starts hosts in this order, `gapMs` apart. */

@@ -125,6 +125,6 @@ export function requireReadable(format = 1): void {
   if (format === 1) throw new RulesNotLoadedError(format);
   if ([4, memoryFormat, rowsFormat, newestFormat].includes(format)) return;
   throw new Error(
-    `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+    `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see docs/contributing/compatibility.md.`,
   );
 }

@@ -7,15 +7,29 @@ export const maxCommandBytes = 64 * 1024;
 export const maxQueryBytes = maxCommandBytes - 64;
 /** The maximum size of an encoded answer or event. A larger answer makes its command fail. */
 export const maxAnswerBytes = 128 * 1024;
-/** The maximum size of an encoded user value in a command. A larger one is a reference, where that is allowed. */
+/**
+ * A proposal, or a command of your state machine. More is refused with `PAYLOAD_TOO_LARGE`. Other values above this
+ * size are stored as large values.
+ * @limit Coordination
+ */
 export const maxValueBytes = 32 * 1024;
-/** The most characters in a key, an agent id, or the name of a lock, counter, map and so on. */
+/**
+ * Characters in a name or key of `mesh.coordination`. More are refused with `INVALID_ARGUMENT`.
+ * @limit Coordination
+ */
 export const maxNameLength = 256;
-/** The most objects of one kind (counters, maps, open proposals …), unless a reducer sets its own limit. */
+/**
+ * Strong ids in the mesh. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 export const maxThings = 100_000;
 /** A shorter lease could expire from ordinary scheduler jitter. */
 export const minLeaseMs = 100;
-/** The longest time that an unresponsive node can keep what it holds. */
+/**
+ * The lease of a lock or task, for which an unresponsive node can keep it. A longer one is refused with
+ * `INVALID_ARGUMENT`.
+ * @limit Coordination
+ */
 export const maxLeaseMs = 3_600_000;
 /** The most buffered events. Older ones are dropped, and their subscribers read the state again. */
 export const maxUndeliveredEvents = 10_000;

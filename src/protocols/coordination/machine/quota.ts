@@ -6,6 +6,11 @@ import type { QuotaClass } from './row-reducer.ts';
 /** The quota until a validator declares one. */
 export const firstQuotaBytes = 4 * 1024 * 1024 * 1024;
 export const leastQuotaBytes = 1024 * 1024;
+/**
+ * The storage quota (`coordination.quotaBytes`). Only the quota limits the number of tasks, runs, map entries and saved
+ * states.
+ * @limit Storage
+ */
 export const mostQuotaBytes = 1024 * 1024 * 1024 * 1024 * 1024;
 /** From here on, default retentions end early. So what is above it cannot be freed without the application. */
 export const spareShare = 0.75;

@@ -1,6 +1,28 @@
 /** How much the validators store, and for whom. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 
+/**
+ * How much of the quota is in use, and by what. Each value counts with its whole size, also if it is cold.
+ * `coordination.storage()` asks the validators, while health, `status()` and metrics use this node's last reading.
+ *
+ * @remarks
+ * New work is refused from 90 % of the quota, or from 100 % if its node is within its fair share. That share is the
+ * quota divided by one more than the number of nodes that have stored something, so one runaway producer does not stop
+ * the others. New work is a new task, run, proposal or barrier, a map entry, or a saved state that grows.
+ *
+ * Open work is refused from 150 %. It is the result of a task or step, a vote for another value, an arrival at a
+ * barrier, or a saved state that does not grow.
+ *
+ * A program may need a lock or a counter in order to free space, so the quota never refuses these:
+ * - Ending work, deleting, renewing and releasing.
+ * - A lock, permit, leadership or claim, while its node holds or waits for fewer than 4,096, and those of all nodes
+ *   take less than 16 MiB. Each counts as 128 bytes plus its value.
+ * - A change of an existing counter or sequence.
+ * - A new counter or sequence, within the first 4 MiB of names of each. A name counts as its bytes plus 16.
+ *
+ * If validators set different `quotaBytes`, the lowest counts. Among four to six the second lowest does, so that a
+ * malicious one cannot stop the mesh.
+ */
 export interface StorageUsage {
   /** The bytes of all tasks, runs of workflows, maps, saved states, locks, counters, votes and barriers. The files are larger. */
   readonly usedBytes: number;
