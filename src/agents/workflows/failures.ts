@@ -77,7 +77,7 @@ export function endsItsProcesses(id: string, losses: number, step: SuspectStep |
 export const codeHasChanged = (): Error => new Error('The code has changed: it no longer reaches this step.');
 
 export const tooLate = (afterMs: number): QuorateError =>
-  new QuorateError('TIMED_OUT', `It was not done within ${duration(afterMs)}.`, { afterMs });
+  new QuorateError('TIMED_OUT', `The step timed out after ${duration(afterMs)}.`, { afterMs });
 
 export const calledInStep = (id: string, name: string): QuorateError =>
   new QuorateError('INVALID_ARGUMENT', `'${name}' was called inside of a step. Call it before or after the step.`, {

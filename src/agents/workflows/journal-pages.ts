@@ -41,7 +41,7 @@ export async function readJournal<T>(
     const again = await ask({ kind: 'journal.outline', after: first.index });
     if (!isCut && again.entries[0]?.at === first.at) return result;
   }
-  const text = `Run '${id}' began anew each time that its journal was read. Try again, or pause it first.`;
+  const text = `Run '${id}' restarted each time its journal was read. Try again, or pause it first.`;
   throw new QuorateError('CONFLICT', text, { id, reason: 'replaced' });
 }
 

@@ -52,10 +52,15 @@ const forbidden = (reason: Forbidden, id: string, agent: string): Answer =>
   refused('NOT_PERMITTED', { reason, id, agent });
 const endKey = (id: string): string => `end/${id}`;
 const forgetKey = 'forget';
+/**
+ * All auctions together. More is refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
+const maxStateBytes = 6 << 20;
 
 export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   readonly name = 'auction';
-  readonly maxStateBytes = 6 << 20;
+  readonly maxStateBytes = maxStateBytes;
   readonly commands = commandSchema;
   readonly queries = querySchema;
   /** In opening order. */

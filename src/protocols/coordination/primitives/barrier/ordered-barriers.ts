@@ -146,7 +146,7 @@ export class OrderedBarriers implements Barriers {
     if (barrier.config.who.kind !== 'list' || !barrier.config.who.agents.includes(agent)) {
       throw new QuorateError(
         'INVALID_ARGUMENT',
-        `'${agent}' is not named by the terms of the barrier '${barrier.id}', so it cannot be reported lost. Name its participants.`,
+        `'${agent}' is not a named participant of the barrier '${barrier.id}', so it cannot be reported lost. Name its participants.`,
         { name: barrier.id, agent },
       );
     }

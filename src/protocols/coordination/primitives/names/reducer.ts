@@ -17,11 +17,22 @@ import type { Reducer } from '../../machine/reducer.ts';
 import { name as id, knownNode, whole } from '../../machine/shapes.ts';
 import { refused, tooMany } from './refusals.ts';
 
-/** The most names per node; equal to the default of `registry.maxAgentsPerNode`. */
-export const maxNamesPerNode = 10_000;
-/** The most nodes that can hold names at once. */
+/**
+ * Strong ids of one node. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
+export const maxNamesPerNode = 10_000; // Equals the default of `registry.maxAgentsPerNode`.
+/**
+ * Nodes that hold strong ids at once. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
 const maxSessions = 10_000;
 const maxPage = 256;
+/**
+ * All strong ids together. More is refused with `LIMIT_EXCEEDED`.
+ * @limit Coordination
+ */
+const maxStateBytes = 8 << 20;
 
 const session = whole();
 /** The epoch of the client's process. */
@@ -87,7 +98,7 @@ interface Grant {
 
 export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly name = 'names';
-  readonly maxStateBytes = 8 << 20;
+  readonly maxStateBytes = maxStateBytes;
   readonly commands = nameCommand;
   readonly queries = nameQuery;
   readonly renewal = 'names.renew';

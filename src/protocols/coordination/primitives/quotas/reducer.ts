@@ -30,6 +30,12 @@ export const maxFillMs = 86_400_000;
 const windowMs = 1_000;
 /** A node that got less than it wanted counts as wanting more for this long. */
 const throttledMs = 250;
+/**
+ * All strict rate limits together. One node may use half, which is about 5,000 limits and keys. Each counts until it
+ * has been idle for a minute and has refilled. More is refused with `LIMIT_EXCEEDED`.
+ * @limit Settings
+ */
+const maxStateBytes = 4 << 20;
 
 const rate = v.pipe(v.number(), v.minValue(1e-6), v.maxValue(maxQuotaRate));
 const capacity = whole(1, maxQuotaRate);
@@ -77,7 +83,7 @@ const snapshotSchema = v.array(bucketSchema);
 
 export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
   readonly name = 'quotas';
-  readonly maxStateBytes = 4 << 20;
+  readonly maxStateBytes = maxStateBytes;
   readonly commands = take;
   readonly queries = configQuery;
   readonly countsBytes = true;

@@ -46,6 +46,12 @@ export const reservedMs = 60_000;
 
 /** The most amounts that one report can request. */
 export const maxWants = 256;
+/**
+ * All budgets (`total`) together. One node may use half, which is about 5,000 budgets and keys. Each counts until its
+ * period ends. More is refused with `LIMIT_EXCEEDED`.
+ * @limit Settings
+ */
+const maxStateBytes = 4 << 20;
 
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal));
 
@@ -94,7 +100,7 @@ const snapshotSchema = v.optional(
 
 export class TotalsReducer implements Reducer<TotalsCommand> {
   readonly name = 'totals';
-  readonly maxStateBytes = 4 << 20;
+  readonly maxStateBytes = maxStateBytes;
   readonly commands = report;
   readonly queries = v.never();
   readonly countsBytes = true;

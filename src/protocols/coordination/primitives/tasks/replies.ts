@@ -24,11 +24,11 @@ function worded(cause: Cause): string {
     case 'abandoned':
       return 'Nothing was heard of it for 30 days.';
     case 'workers-lost':
-      return `It has lost ${cause.losses} workers: their processes ended, or stood still for longer than their lease.`;
+      return `It has lost ${cause.losses} workers: their processes exited, or hung for longer than their lease.`;
     case 'dependency-failed':
-      return `It waited, and '${cause.key}' has failed. Retry that one.`;
+      return `Its dependency '${cause.key}' has failed. Retry that task.`;
     case 'dependency-cancelled':
-      return `It waited, and '${cause.key}' was cancelled or forgotten.`;
+      return `Its dependency '${cause.key}' was cancelled or deleted.`;
   }
 }
 
