@@ -50,6 +50,6 @@ export function checkStart(id: unknown, input: unknown): void {
   if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
   const { length } = input === undefined ? new Uint8Array() : encodeHeld(input);
   if (length <= maxInputBytes) return;
-  const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Give it a reference to large data.`;
+  const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Store it elsewhere and pass a key.`;
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: length, limit: maxInputBytes });
 }

@@ -97,7 +97,7 @@ export class ListHandle<T> implements AgentList<T> {
     const names = new Set([...stored.lengths.keys(), ...changes().keys()]);
     const isUsed = (name: string): boolean => name !== this.#name && this.#lengthOf(name) + stored.lengthOf(name) > 0;
     if ([...names].filter(isUsed).length < maxLists) return;
-    const text = `An agent can have at most ${maxLists} lists, so '${this.#name}' cannot be added. Use an agent for each, with a longer key.`;
+    const text = `An agent can have at most ${maxLists} lists, so '${this.#name}' cannot be added. Spread the lists over several agents.`;
     throw new QuorateError('LIMIT_EXCEEDED', text, { limit: maxLists });
   }
 }

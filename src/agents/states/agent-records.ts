@@ -258,7 +258,7 @@ function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): Ho
   unwrap(answer, {
     ALREADY_REGISTERED: (data) =>
       `Agent '${id}' cannot be started as '${kind}': the id has a state of the kind '${String(data['kind'])}'. Delete that, or choose another id.`,
-    IDENTITY_IN_USE: () => 'A later process with the key of this node holds agents. Give each process its own key.',
+    IDENTITY_IN_USE: () => 'A newer process runs agents with this node key. Give each process its own key.',
   });
   const { token, losses, saves, input, lists, isDue } = taken as NonNullable<typeof taken>;
   Object.assign(record, { token, losses, lists, isDue }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
@@ -269,7 +269,7 @@ function encodeInput(id: AgentId, input: Value): Uint8Array | undefined {
   if (input === undefined) return undefined;
   const bytes = encodeLarge(`The input of agent '${id}'`, input);
   if (bytes.length <= maxRecordInputBytes) return bytes;
-  const text = `The input of agent '${id}' takes ${bytes.length} bytes, and ${maxRecordInputBytes} is the limit. Give it a reference to large data.`;
+  const text = `The input of agent '${id}' takes ${bytes.length} bytes, and ${maxRecordInputBytes} is the limit. Store it elsewhere and pass a key.`;
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: bytes.length, limit: maxRecordInputBytes });
 }
 

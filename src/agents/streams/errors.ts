@@ -15,7 +15,7 @@ const problems: Readonly<Record<Problem, readonly [ErrorCode, string]>> = {
   ],
   deleted: ['GRANT_LOST', 'was deleted. Stop writing.'],
   'is-topic': ['CONFLICT', "is a topic, so it cannot be opened. Use 'append', or another name."],
-  'has-writer': ['CONFLICT', "was opened by a writer, so it is no topic. Use 'open', or another name."],
+  'has-writer': ['CONFLICT', "was opened by a writer, so it is not a topic. Use 'open', or another name."],
   readers: [
     'LIMIT_EXCEEDED',
     `has ${maxStreamReaders} stored positions, and can have no more. Remove one with 'deleteReader', or read without 'as'.`,
@@ -70,7 +70,7 @@ export const rolledBack = (stream: string, reason: 'ahead' | 'restored'): Quorat
 export const silent = (stream: string, afterMs: number): QuorateError =>
   new QuorateError(
     'TIMED_OUT',
-    `Nothing has arrived from the stream '${stream}' for ${duration(afterMs)}. Check its name and its writer, or read on after the last offset.`,
+    `Nothing has arrived from the stream '${stream}' for ${duration(afterMs)}. Check its name and its writer, or resume after the last offset.`,
     { stream, reason: 'silent', afterMs },
   );
 
@@ -89,7 +89,7 @@ export const backlog = (stream: string, bytes: number): QuorateError =>
   );
 
 export const closed = (stream: string): QuorateError =>
-  new QuorateError('CONFLICT', `This writer has closed the stream '${stream}'. Open it again to begin anew.`, {
+  new QuorateError('CONFLICT', `This writer has closed the stream '${stream}'. Open it again to start over.`, {
     stream,
     reason: 'closed',
   });

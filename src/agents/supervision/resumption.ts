@@ -122,7 +122,7 @@ export class MeshResumption implements Resumption {
     const names = this.#missing().map(nameOf);
     const resume = "call agents.resume() or run 'quorate agents resume'";
     if (names.length > 0) {
-      return `This node runs no agents until it has heard from ${names.join(', ')}, where later saves may be. Start what is down. To go on without those saves, ${resume}.`;
+      return `This node runs no agents until it has heard from ${names.join(', ')}, which may have newer saves. Start those nodes. To go on without those saves, ${resume}.`;
     }
     return this.#isSeeking()
       ? `This node has no data yet, so it runs no agents until most hosts of its bootstrap list answer. Start them. If they have no saved states, ${resume}.`

@@ -96,7 +96,7 @@ export interface BatchResult<Custom = Record<string, Value>> {
   readonly status: 'complete' | 'partial' | 'rolledBack';
   /**
    * One result per operation, in order. `skipped` means that the operation was not tried, or was undone, because
-   * another one failed.
+   * another one failed. Its error then has that one's code, and that one's index in `data.failedOperation`.
    */
   readonly results: readonly (
     | { readonly ok: true; readonly registration?: Registration<Custom> }
