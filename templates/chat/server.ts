@@ -16,7 +16,7 @@ const gateway = serveClients(mesh, { server });
 try {
   const host = process.env.HTTP_HOST || '127.0.0.1';
   await once(server.listen(Number(process.env.PORT || 3000), host), 'listening');
-  const shutdown = shutdownSignal();
+  const shutdown = shutdownSignal(mesh);
   console.log(`Open http://${host}:${(server.address() as AddressInfo).port}/ (process ${process.pid})`);
   await once(shutdown, 'abort');
 } catch (error) {

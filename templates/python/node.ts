@@ -5,10 +5,10 @@ import { startPython } from './python.ts';
 const mesh = await joinMesh();
 try {
   const python = await startPython(mesh);
-  shutdownSignal().addEventListener('abort', python.stop);
+  shutdownSignal(mesh).addEventListener('abort', python.stop);
   console.log(`Process ${process.pid} is serving app.py. Call it from another terminal in this folder:
   npx quorate call notebook/ada "The ferry is late. There is fog." --method add --node my-app`);
-  process.exitCode = await python.ended;
+  if ((await python.ended) !== 0) process.exitCode = 1;
 } finally {
   await mesh.stop();
 }

@@ -26,9 +26,13 @@ export async function joinMesh(): Promise<Mesh> {
   return mesh;
 }
 
-/** Returns a signal that aborts on Ctrl-C or SIGTERM. */
-export function shutdownSignal(): AbortSignal {
+/** Returns a signal that aborts on Ctrl-C or SIGTERM, and when the node stops by itself. */
+export function shutdownSignal(mesh: Mesh): AbortSignal {
   const shutdown = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM']) process.on(name, () => shutdown.abort());
+  mesh.on('stopped', () => {
+    if (!shutdown.signal.aborted) process.exitCode = 1; // So that your process manager restarts it.
+    shutdown.abort();
+  });
   return shutdown.signal;
 }

@@ -6,8 +6,9 @@ import { MockLanguageModelV4 } from 'ai/test';
 /** As `wait`, a test passes the clock of its simulation. */
 export function scriptedModel(wait: (ms: number) => Promise<void> = setTimeout): LanguageModel {
   return new MockLanguageModelV4({
-    async doGenerate({ prompt }) {
+    async doGenerate({ prompt, abortSignal }) {
       await wait(3_000);
+      abortSignal?.throwIfAborted();
       const last = prompt.at(-1)?.content.at(-1);
       const [text = ''] = typeof last === 'object' && last.type === 'text' ? last.text.split(/(?<=[.!?])\s/) : [];
       return {

@@ -1,9 +1,9 @@
 // The application: a queue of texts, and what a worker does with each.
 import { generateText, type LanguageModel } from 'ai';
-import type { Mesh, TaskQueue } from 'quorate';
+import type { Mesh, Tasks } from 'quorate';
 
 /** Any node can add a text to this queue, and wait for its summary. */
-export const summaries = (mesh: Mesh): TaskQueue<string, string> => mesh.coordination.tasks('summaries');
+export const summaries = (mesh: Mesh): Tasks<string, string> => mesh.coordination.tasks('summaries');
 
 /** Takes tasks until `shutdown` aborts or the mesh stops. Resolves when the running ones have ended. */
 export function work(mesh: Mesh, model: LanguageModel, shutdown?: AbortSignal): Promise<void> {

@@ -4,7 +4,7 @@ import { chooseModel } from './model.ts';
 import { work } from './summaries.ts';
 
 const mesh = await joinMesh();
-const working = work(mesh, chooseModel(), shutdownSignal());
+const working = work(mesh, chooseModel(), shutdownSignal(mesh));
 console.log(`Process ${process.pid} is waiting for tasks. Add one from another terminal in this folder:
   npx quorate tasks add summaries "The ferry is late. There is fog." --node my-app`);
 

@@ -25,19 +25,22 @@ it.each([
   expect(projectName(join('parent', folder))).toBe(name);
 });
 
-it.each(['chat', 'worker', 'python'])('the %s project declares what it imports, and no Quorate of a registry', (template) => {
-  const files = projectFiles(template, 'shop');
-  const { name, engines, devEngines, dependencies } = JSON.parse(files.get('package.json') as string);
-  expect([name, engines.node, devEngines.runtime.version]).toEqual(['shop', manifest.engines.node, engines.node]);
-  expect(dependencies.quorate).toBe(`file:${tarball}`);
-  const all = [...files.values()].join('\n');
-  const imported = [...all.matchAll(/from '(?!\.|node:)((?:@[\w-]+\/)?[\w-]+)/g)].map(([, one]) => one);
-  expect(Object.keys(dependencies)).toEqual(expect.arrayContaining(imported));
-  // Node.js 22 has no `using`.
-  expect(all).not.toMatch(/my-app|shared\/|^\s*(await )?using /m);
-  expect(files.get('.gitignore')).toMatch(/^\.env$/m);
-  expect(files.get('.env')).toMatch(/^MODEL_KEY=$/m);
-});
+it.each(['chat', 'worker', 'python'])(
+  'the %s project declares what it imports, and no Quorate of a registry',
+  (template) => {
+    const files = projectFiles(template, 'shop');
+    const { name, engines, devEngines, dependencies } = JSON.parse(files.get('package.json') as string);
+    expect([name, engines.node, devEngines.runtime.version]).toEqual(['shop', manifest.engines.node, engines.node]);
+    expect(dependencies.quorate).toBe(`file:${tarball}`);
+    const all = [...files.values()].join('\n');
+    const imported = [...all.matchAll(/from '(?!\.|node:)((?:@[\w-]+\/)?[\w-]+)/g)].map(([, one]) => one);
+    expect(Object.keys(dependencies)).toEqual(expect.arrayContaining(imported));
+    // Node.js 22 has no `using`.
+    expect(all).not.toMatch(/my-app|shared\/|^\s*(await )?using /m);
+    expect(files.get('.gitignore')).toMatch(/^\.env$/m);
+    expect(files.get('.env')).toMatch(/^MODEL_KEY=$/m);
+  },
+);
 
 it('names the files that are in the way, and writes none', async () => {
   const folder = newFolder();
