@@ -29,7 +29,7 @@ const advice: readonly (readonly [reason: RegExp, advice: string])[] = [
   ],
   [/^refused: version$/, 'A node runs another version of quorate. Upgrade the older ones.'],
   [/^refused: not allowed$/, 'Other nodes allow a member that this one does not. Give all nodes the same --allow.'],
-  [/^refused: (feed|total) /, 'The shared state has reached a limit. docs/protocol/feeds.md lists the limits.'],
+  [/^refused: (feed|total) /, 'The shared state has reached a limit. docs/protocol/sync.md says what grows.'],
   [
     /^agreement: (foreign-request|this group gives way)|^coordination: another group$/,
     "A node follows, or has followed, another group of validators. Compare 'quorate validators' on the nodes.",
