@@ -5,79 +5,28 @@
  * happened, why, and what to do. A violated internal invariant is instead an `AssertionError` from `assert`, and stops
  * the core in which it occurred. Invalid bytes from the network cause neither: they are rejected at the boundary.
  */
-export type ErrorCode =
-  // Invalid options, arguments and values, detected before any effect.
-  | 'INVALID_OPTIONS'
-  | 'INVALID_ARGUMENT'
-  | 'INVALID_CRITERIA'
-  | 'INVALID_METADATA'
-  | 'UNSUPPORTED_VALUE'
-  | 'PAYLOAD_TOO_LARGE'
-  // Starting, identity and joining.
-  | 'PORT_IN_USE'
-  | 'DATA_DIR_LOCKED'
-  | 'DATA_DIR_UNUSABLE'
-  | 'ARCHIVE_UNAVAILABLE'
-  | 'KEY_INVALID'
-  | 'IDENTITY_IN_USE'
-  | 'WRONG_MESH'
-  | 'WRONG_VERSION'
-  | 'WRONG_NETWORK_KEY'
-  | 'NOT_ALLOWED'
-  | 'PEER_UNREACHABLE'
-  | 'STOPPED'
-  // Registry.
-  | 'ALREADY_REGISTERED'
-  | 'NOT_REGISTERED'
-  | 'NO_MATCH'
-  | 'LIMIT_EXCEEDED'
-  // Calls: the three delivery outcomes, and an error thrown by the handler.
-  | 'NOT_DELIVERED'
-  | 'REJECTED'
-  | 'UNKNOWN_OUTCOME'
-  | 'HANDLER_FAILED'
-  // The answers of several agents could not be combined into one.
-  | 'UNDECIDED'
-  // Agents that the mesh keeps running.
-  | 'AGENT_FAILED'
-  // Workflows.
-  | 'WORKFLOW_FAILED'
-  // Agreement: a command could not be ordered, or the replicated state rejected it.
-  | 'NO_VALIDATORS'
-  | 'NO_QUORUM'
-  | 'VALIDATOR_FAILED'
-  | 'STATE_MACHINE_MISSING'
-  | 'CERTIFICATE_INVALID'
-  | 'NOT_SETTLED'
-  | 'NOT_FOUND'
-  | 'ALREADY_EXISTS'
-  | 'NOT_PERMITTED'
-  | 'TOO_FEW_PARTICIPANTS'
-  | 'TIMED_OUT'
-  | 'GRANT_LOST'
-  | 'STALE_TOKEN'
-  | 'CONFLICT'
-  | 'BARRIER_BROKEN'
-  // Variables.
-  | 'OUT_OF_RANGE'
-  | 'DEFINITION_CONFLICT'
-  // Rate limits.
-  | 'RATE_LIMITED'
-  // The control socket of the command line.
-  | 'CONTROL_UNAVAILABLE';
+import type { ErrorCode } from './error-codes.ts';
 
-/** Plain, loggable details of a failure. The keys depend on the code, and are documented where it is thrown. */
+export type { ErrorCode };
+
+/** Plain, loggable details of a failure. The keys depend on the code, and are listed with each `ErrorCode`. */
 export type ErrorData = Readonly<Record<string, unknown>>;
 
 const brand = Symbol.for('quorate.error');
 
 /**
- * The class of all errors that Quorate throws. Branch on `code`. `data` holds the details, and `cause` holds the
- * underlying error, if any.
+ * Quorate throws a `QuorateError` for every expected failure. Branch on its `code`, which does not change between
+ * versions. The message says what to do, `data` holds the details that are known, and `cause` holds the underlying
+ * error, if there is one.
  *
  * @example
- * try { await mesh.call('planner', { goal }) } catch (error) {
- *   if (isQuorateError(error, 'NOT_DELIVERED')) retrySafely()
+ * import { isQuorateError } from 'quorate';
+ *
+ * try {
+ *   await mesh.call('planner', 'Plan a trip');
+ * } catch (error) {
+ *   if (!isQuorateError(error, 'HANDLER_FAILED')) throw error;
+ *   console.log('The planner threw', error.cause);
  * }
  */
 export class QuorateError extends Error {

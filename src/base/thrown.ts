@@ -4,8 +4,22 @@ import { type ErrorCode, isDeclined, isQuorateError, messageOf, QuorateError, re
 import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain } from './thrown-fields.ts';
 
 /**
- * A thrown value as plain data, of at most 16 KiB. It has no stack, no credentials and no instances of classes, such as
- * sockets. `…` stands where something was cut or withheld.
+ * An error of your code as plain data, which is how records and events hold it.
+ *
+ * @remarks
+ * When your handler, step, task or supervised agent throws, its caller gets a `QuorateError` whose `cause` is your
+ * error. For a call within one process, that is the thrown value itself. An error that was sent or stored is rebuilt
+ * with the same name, message, code, fields, `cause` and `errors`, but differs in these ways:
+ * - **Class.** Built-in classes, `QuorateError` and `NonRetryableError` are kept. To recognise your own classes,
+ *   compare `name` or `code`.
+ * - **Stack.** The stack stays in the log of the node that ran the code. A `TypeError`, `ReferenceError`, `RangeError`
+ *   or `SyntaxError` is logged as a warning. To see other errors, set `logLevel: 'debug'`.
+ * - **Fields.** Plain data is kept. Functions and class instances, such as sockets and `Headers`, are left out.
+ * - **Credentials.** A field whose name ends in `authorization`, `cookie`, `password`, `secret`, `token`, `apiKey` or
+ *   similar becomes `…`, at any depth. So do such values in a field's URL, form or JSON text. **Error messages are not
+ *   searched for credentials**, and neither is `data.data` of a failed call.
+ * - **Size.** An error is cut to 16 KiB, or to 2 KiB for a supervised agent. The largest fields are cut first and
+ *   messages last, and a long chain of causes loses its middle. `…` marks each cut.
  */
 export type Thrown = {
   readonly name: string;
@@ -24,8 +38,20 @@ export type Thrown = {
 };
 
 /**
- * Throw it, or an instance of a subclass, to fail a step or a task at once, whatever attempts are left. It also has
- * this effect from inside an agent that the step or task calls.
+ * Throw a `NonRetryableError`, or a subclass, to fail a step or task at once, without further attempts. This also works
+ * from inside an agent that the step or task calls. `isNonRetryable(error)` recognises it there too.
+ *
+ * @remarks
+ * If an agent is healthy but will not do what a message asks, throw
+ * `new QuorateError('REJECTED', why, { reason: 'declined' })`. That also ends the attempts, and does not open the
+ * caller's circuit breaker.
+ *
+ * Work that a rate limit or an open breaker has blocked is repeated after `retryAfterMs`, and does not use up an
+ * attempt. This covers `RATE_LIMITED`, `REJECTED` with `rate-limited` or `circuit-open`, and `UNDECIDED` if every call
+ * was blocked.
+ *
+ * A call with an `idempotencyKey` runs its handler only once. If that handler hits a rate limit, repeats of the call
+ * get the same error until the key is forgotten after 5 minutes.
  *
  * @example
  * if (response.status === 404) throw new NonRetryableError('No such customer', { cause: error });
@@ -34,10 +60,16 @@ export class NonRetryableError extends Error {
   override name = 'NonRetryableError';
 }
 
-/** The maximum encoded size of a `Thrown`. */
+/**
+ * An error that is sent or stored, with its causes. A larger one is shortened.
+ * @limit Values
+ */
 export const maxThrownBytes = 16 * 1024;
-/** The maximum number of errors in a `Thrown`. It also keeps the nesting within what can be encoded. */
-const maxErrors = 20;
+/**
+ * Errors in a chain of causes that is sent or stored. A longer chain loses its middle.
+ * @limit Values
+ */
+const maxErrors = 20; // This also keeps the nesting within what can be encoded.
 const maxSiblings = 8;
 /** How far a chain is followed in search of its end. A getter can make it endless. */
 const maxLinks = 1_000;

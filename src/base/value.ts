@@ -12,7 +12,10 @@ export type Value =
   | ReadonlyMap<Value, Value>
   | { readonly [key: string]: Value };
 
-/** Maximum nesting depth, for both encoding and decoding. It bounds the recursion. */
+/**
+ * Levels of nesting in a value. A deeper value is refused with `UNSUPPORTED_VALUE`.
+ * @limit Values
+ */
 export const maxDepth = 64;
 
 /** The name of an agent: 1 to 256 bytes of UTF-8, unique in its mesh. */

@@ -27,8 +27,6 @@ export interface CliCommand<Of extends Fields = Fields> extends Signature<Of> {
   readonly largeField?: string;
   /** Replaces the usage line that is generated from the fields. */
   readonly usage?: string;
-  /** Printed after the flags. */
-  readonly help?: string;
   /** Resolves with the exit code. */
   run(input: Input<Of>, context: CommandContext): Promise<number>;
 }
@@ -73,7 +71,7 @@ export function addCommand(group: Command, declared: CliCommand, shell: Shell, e
     else built.addOption(new FieldOption(field, kind));
   }
   if (largeField !== undefined) {
-    built.option('--from-file', `the ${largeField} is the path of a file with JSON or plain text`);
+    built.option('--from-file', `treat the ${largeField} as the path of a file to read it from`);
   }
   if (hint !== undefined) built.showHelpAfterError(`(${hint}; add --help for usage)`);
   if (usage !== undefined) built.usage(usage);

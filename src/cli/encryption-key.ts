@@ -4,7 +4,7 @@ import { readEncryptionKeyFile } from '../storage/encryption/keys.ts';
 
 export const encryptionKeyFile = option(
   '--encryption-key-file <file>',
-  "the key for data at rest, from 'quorate keygen --encryption' (or in QUORATE_ENCRYPTION_KEY)",
+  "the encryption key, from 'quorate keygen --encryption' (or set QUORATE_ENCRYPTION_KEY)",
   text,
 );
 

@@ -3,28 +3,31 @@ import { type ErrorCode, isQuorateError } from '../base/errors.ts';
 
 export const exitCodes = {
   ok: 0,
-  /** The operation failed. The message includes the error code. */
   failure: 1,
-  /** The command line is not valid. Nothing was attempted. */
   usage: 2,
-  /** No node is running on this machine, or several are and none was selected. */
   noNode: 3,
-  /** Nothing matches: no such agent, member or result. */
   noMatch: 4,
-  /** The request was sent, but its outcome is unknown. A retry may do the work twice. */
   unknownOutcome: 5,
-  /**
-   * The operation timed out: the lock was not free, barrier participants were missing, or the auction had not ended.
-   * Nothing is held. Also used when a value was agreed but some affected agents have not acknowledged it.
-   */
   notInTime: 6,
-  /** The proposal was rejected, or the auction sold nothing. */
   notAccepted: 7,
-  /** A lock was lost while its command ran, or a barrier broke. The work done in the meantime should be checked. */
   lost: 8,
-  /** Interrupted by Ctrl-C. Shells use the same code. */
   interrupted: 130,
 } as const;
+
+/** For `quorate help exit-codes`. */
+export const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
+  ok: 'The command succeeded.',
+  failure: 'The command failed. The message includes the error code.',
+  usage: 'The arguments are not valid, so nothing was attempted.',
+  noNode: 'No node is running on this machine, or you must choose one with `--node`.',
+  noMatch: 'Nothing matches: the thing does not exist, no agent meets the criteria, or the lock is free.',
+  unknownOutcome: 'The request was sent, but its outcome is unknown. A retry may do the work twice.',
+  notInTime:
+    'The command timed out, for example because a lock was not free. After `variables set` or `variables coordinate`, the value is set, but some agents have not acknowledged it.',
+  notAccepted: 'The proposal was rejected, or the auction sold nothing.',
+  lost: 'A lock was lost while its command ran, or a barrier broke. Check the work that was done meanwhile.',
+  interrupted: 'The command was interrupted by Ctrl-C.',
+};
 
 export const exitCodesHelp = `
 Exit codes: 0 done · 1 failed · 2 wrong usage · 3 no node, or --node needed

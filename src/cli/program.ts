@@ -1,14 +1,12 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { Command, CommanderError } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
 import { networkKeyVariable } from '../control/shell/network-key.ts';
-import type { Terminal } from '../control/shell/terminal.ts';
+import type { Shell, Terminal } from '../control/shell/terminal.ts';
 import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
@@ -26,6 +24,7 @@ import { top } from './commands/top.ts';
 import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
+import { helpOn, topics } from './help.ts';
 import { checkArguments } from './input.ts';
 import { asking } from './operation-command.ts';
 import { reportError } from './output.ts';
@@ -114,6 +113,38 @@ function explainMistakes(program: Command, args: readonly string[]): void {
   }
 }
 
+/** Wraps the help even in a narrow terminal. */
+const wrapping = { minWidthToWrap: 20 };
+
+/** Builds the program. It calls `exit` with the exit code of the command that it has run. */
+export function createProgram({ terminal, interrupted }: Shell, exit: (code: number) => void): Command {
+  const program = new Command('quorate')
+    .description('Agents that find each other, share state and agree, with no server.')
+    .version(describeVersion({ version, commit: currentCommit(), formats }))
+    .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
+    .showHelpAfterError('(add --help for usage)')
+    .configureHelp(wrapping)
+    .addHelpText('after', exitCodesHelp.trimStart())
+    .exitOverride()
+    .configureOutput({ writeOut: terminal.out, writeErr: terminal.err });
+  for (const [heading, commands] of sections) {
+    const before = program.commands.length;
+    for (const command of commands)
+      addCommand(groupOf(program, command.name), command, { terminal, interrupted }, exit);
+    for (const command of program.commands.slice(before)) command.helpGroup(heading);
+  }
+  program.addHelpCommand(
+    new Command('help')
+      .argument('[command]')
+      .description(`explain a command, an error code, or one of these topics: ${Object.keys(topics).join(', ')}`)
+      .helpGroup('A node:'),
+  );
+  finish(program.commands);
+  // Bare names leave room for a whole sentence. The groups have already inherited the other setting.
+  program.configureHelp({ ...wrapping, subcommandTerm: (command) => command.name() });
+  return program;
+}
+
 /** Runs one command line (without program and script name) and resolves with its exit code. */
 export async function runCli(line: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
   const { args, problem } = currentLine(line);
@@ -130,31 +161,11 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
   const [first, second = ''] = args;
   const topic = first === 'help' && /^\w/.test(second) ? second : undefined;
   const meant = otherWords.get(topic ?? first ?? '');
-  const program = new Command('quorate')
-    .description('Agents that find each other, share state and agree, with no server.')
-    .version(describeVersion({ version, commit: currentCommit(), formats }))
-    .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
-    .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for usage)`)
-    .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.
-    .addHelpText('after', exitCodesHelp.trimStart())
-    .exitOverride()
-    .configureOutput({ writeOut: terminal.out, writeErr: terminal.err });
-  for (const [heading, commands] of sections) {
-    const before = program.commands.length;
-    for (const command of commands)
-      addCommand(groupOf(program, command.name), command, { terminal, interrupted }, exit);
-    for (const command of program.commands.slice(before)) command.helpGroup(heading);
-  }
-  program.addHelpCommand(
-    new Command('help')
-      .argument('[command]')
-      .description('show help for a command or an error code')
-      .helpGroup('A node:'),
-  );
-  finish(program.commands);
+  const program = createProgram({ terminal, interrupted }, exit);
+  if (meant !== undefined) program.showHelpAfterError(`(try 'quorate ${meant}'; add --help for usage)`);
   explainMistakes(program, args);
   try {
-    const told = topic === undefined ? undefined : errorHelp(topic);
+    const told = topic === undefined ? undefined : helpOn(topic, terminal.columns);
     // Commander suggests a similar command only if the unknown word comes first.
     const isUnknown = topic !== undefined && !program.commands.some((command) => command.name() === topic);
     if (told !== undefined) terminal.out(told);
@@ -167,21 +178,3 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
   }
   return code;
 }
-
-/** The location of docs/errors.md relative to the sources, and relative to the built package. */
-const errorDocs = ['../../docs/errors.md', '../docs/errors.md'].map((path) => join(import.meta.dirname, path));
-
-/** Returns the section of docs/errors.md for `quorate help NO_QUORUM`, or undefined if `word` is not an error code, in upper or lower case. */
-function errorHelp(word: string): string | undefined {
-  const code = word.toUpperCase().replaceAll('-', '_');
-  const file = errorDocs.find((path) => existsSync(path));
-  if (file === undefined || !/^[A-Z]+(_[A-Z]+)*$/.test(code)) return undefined;
-  const [, text] = new RegExp(`^### ${code}\\n([^]*?)\\n(?=#|$(?![^]))`, 'm').exec(readFileSync(file, 'utf8')) ?? [];
-  return text === undefined ? undefined : `${code}\n\n${withoutMarkup(text).trim()}\n`;
-}
-
-const withoutMarkup = (markdown: string): string =>
-  markdown
-    .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
-    .replaceAll('**', '')
-    .replace(/^\| ---.*\n/gm, '');

@@ -6,6 +6,8 @@ export interface AccessRule<Input> {
   confine?(input: Input, client: Principal): Input;
   /** All of them must be granted. */
   needs(input: Input): readonly [Need, ...Need[]];
+  /** Describes `needs` in the reference, if the verb or the resource depends on the input. */
+  readonly help?: string;
   /** For a list: what a client needs in order to see an item. `limit` then counts only those. */
   needsFor?(item: object): readonly Need[];
   /** The fields of a reply, or of each of its items, that may tell of others. */

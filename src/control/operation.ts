@@ -54,6 +54,8 @@ export interface Signature<Of extends Fields = Fields> {
   readonly summary: string;
   /** A hint for a common mistake, printed after a usage error. */
   readonly hint?: string;
+  /** Printed after the flags. Indented lines are examples. */
+  readonly help?: string;
   readonly input: Of;
   /** Whether this command runs when only the group name is given. */
   readonly isDefault?: boolean;

@@ -76,20 +76,20 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
 
 /** The descriptions of the command groups. */
 export const groups: Readonly<Record<string, string>> = {
-  access: 'grant and revoke access; change keys',
-  tasks: 'queues of tasks that outlive their workers',
+  access: 'grant and revoke access, and rotate keys',
+  tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
-  map: 'entries that all nodes share',
+  map: 'read and write shared key-value maps',
   auction: 'run auctions among agents',
-  workflows: 'work that outlives its process',
-  schedules: 'work that starts at certain times',
-  streams: 'logs that any node reads from an offset',
+  workflows: 'start, inspect, approve and manage workflow runs',
+  schedules: 'start work at set times, like cron',
+  streams: 'list, read and delete durable streams',
   documents: 'Yjs documents, for clients',
   serving: 'code that runs in clients',
   leases: 'what HTTP clients hold',
   variables: 'show and change shared variables',
-  breakers: 'circuit breakers of the node; reset, trip',
-  limits: 'rate limits: share, demand, totals; resume',
+  breakers: 'list, reset and trip circuit breakers',
+  limits: 'list and resume rate limits',
 };
 
 const operations: ReadonlyMap<string, Operation> = new Map(

@@ -8,90 +8,109 @@ import type { Value } from '../base/value.ts';
 import type { Libp2pOptions } from '../p2p/libp2p-options.ts';
 
 /**
- * The options of `createMesh`. All are optional: `createMesh()` starts a single-process mesh.
+ * The options of `createMesh`. All are optional: `createMesh()` starts a mesh of one process, which keeps everything in
+ * memory. An invalid or misspelt option throws `INVALID_OPTIONS`. `mesh.status()` shows the mode, addresses, directory
+ * and validators that a running node uses.
  *
  * @example
  * const mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/10.0.0.1/tcp/4700'], dataDir: './node' });
  */
 export interface MeshOptions<Custom = Record<string, Value>, Services = Record<string, unknown>> {
   /**
-   * How the node runs. Application code is the same in all modes. Default `local`.
-   * - `local`: one process, no network.
-   * - `cluster`: a member of a mesh.
-   * - `hybrid`: a member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
+   * How the node runs. Your application's code is the same in all modes.
+   * - `local`: One process, with no network and nothing on disk.
+   * - `cluster`: A member of a mesh of one or more processes.
+   * - `hybrid`: A member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
    *   coordinates its own zone (`scope: 'zone'`) locally. It joins the other members whenever they are reachable.
+   * @defaultValue `'local'`
    */
   readonly mode?: 'local' | 'cluster' | 'hybrid';
   /**
-   * The name of the mesh. Meshes with different names never merge. 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Default
-   * `default`.
+   * The name of the mesh: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Nodes of different meshes never join each other.
+   * @defaultValue `'default'`
    */
   readonly mesh?: string;
   /**
    * The name of this node in errors, logs and commands: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. It is only for
-   * display and need not be unique. Default: the short host name and a number, such as `laptop-2`. With a data
-   * directory, the default is the same at each start.
+   * display and need not be unique.
+   * @defaultValue the host name and a number, such as `laptop-2`. With a data directory, it is the same at each start
    */
   readonly name?: string;
   /**
-   * The location of this node, such as `eu-west-1a`. Its agents inherit it. Default `default`, or the host name in
-   * `hybrid` mode.
+   * The location of this node, such as `eu-west-1a`. Its agents inherit it.
+   * @defaultValue `'default'`, or the host name in `hybrid` mode
    */
   readonly zone?: string;
   /**
-   * Which agents, variables and limits of other nodes this node replicates. Default `all`.
-   * - `all`: those of every node.
-   * - `zone`: only those of its own zone, and those that it requests. This lets a small device join a large mesh. It
-   *   needs `mode: 'hybrid'`. For its limitations, see "A small device in a large mesh" in docs/offline.md.
+   * Which agents, variables and rate limits of other nodes this node keeps track of.
+   * - `all`: Those of every node.
+   * - `zone`: Only those of its own zone. It looks up the rest on demand, which lets a small device join a large mesh.
+   *   This needs `mode: 'hybrid'`. See docs/operations/offline.md.
+   * @defaultValue `'all'`
    */
   readonly replicate?: 'all' | 'zone';
-  /** Labels that describe the purpose of this node. All members can see them. Default none. */
+  /** Labels that describe the purpose of this node, such as `gpu`. All members can see them. */
   readonly roles?: readonly string[];
-  /** The free resources of this node, such as `{ cpu: 8, memoryMB: 4096 }`. All members can see them. Default none. */
+  /** The free resources of this node, such as `{ cpu: 8, memoryMB: 4096 }`. All members can see them. */
   readonly capacity?: Readonly<Record<string, number>>;
   /**
    * Measures `capacity.cpu` (the idle fraction of this machine's processors, 0 to 1) and `capacity.memoryMB` (free
-   * memory) continuously. The node publishes them when they change by a tenth, at most every 5 s. Default false.
+   * memory) continuously. The node publishes them when they change by a tenth, at most every 5 s.
+   * @defaultValue `false`
    */
   readonly measureCapacity?: boolean;
   /**
-   * The directory for the node's key (mode 0600) and epoch. It is created if missing, and locked while the node runs.
-   * Default: a directory that `discover` chooses. With `discover: false` and no `dataDir`, the node has a new identity
-   * at each start.
+   * The directory for the node's key, its copy of the shared state, and its validator's data. It is created if it is
+   * missing. Only one process can use it at a time. With `discover: false` and no `dataDir`, the node has a new
+   * identity at each start.
+   * @defaultValue a directory under `QUORATE_STATE_DIR`, which `discover` chooses
    */
   readonly dataDir?: string;
   /**
    * Backs the mesh up continuously to `s3://bucket/prefix` or a folder, and moves unused large values there. Give the
-   * same one to every node that may be a validator. Default: `QUORATE_ARCHIVE`, which `false` ignores.
+   * same archive to every node that may be a validator. It does not work in `local` mode or in a browser. See
+   * docs/operations/backups.md.
+   * @defaultValue the value of `QUORATE_ARCHIVE`. Pass `false` to ignore that variable
    */
   readonly archive?:
     | string
     | false
     | undefined
     | {
-        /** Default: `QUORATE_ARCHIVE`. */
+        /**
+         * The bucket, as `s3://bucket/prefix`, or a folder outside the data directory.
+         * @defaultValue the value of `QUORATE_ARCHIVE`
+         */
         readonly url?: string;
-        /** How far back a restore can go, in milliseconds; at least a minute. Default 7 days. */
+        /**
+         * How far back a restore can go, in milliseconds. It must be at least a minute.
+         * @defaultValue `604800000` (7 days)
+         */
         readonly keepMs?: number;
-        /** How long an unused large value stays on the validators' disks, in milliseconds. Default 1 hour. */
+        /**
+         * How long an unused large value stays on the validators' disks, in milliseconds. `Infinity` keeps it there.
+         * @defaultValue `3600000` (1 hour)
+         */
         readonly coldAfterMs?: number;
       };
   /**
-   * Encrypts the data directory and the archive (`quorate keygen --encryption`). To change the key, give a list with
-   * the new one first. Default: `QUORATE_ENCRYPTION_KEY`, or the file that `QUORATE_ENCRYPTION_KEY_FILE` names.
+   * Encrypts the data directory and the archive. Create a key with `quorate keygen --encryption`, and give it to every
+   * node that may be a validator. To change the key, pass a list with the new one first. It does not work in a browser.
+   * @defaultValue the value of `QUORATE_ENCRYPTION_KEY`, or the file that `QUORATE_ENCRYPTION_KEY_FILE` names
    */
   readonly encryptionKey?: string | readonly string[] | undefined;
   /**
-   * Multiaddrs to listen on. Use `['/ip4/0.0.0.0/tcp/4700']` to accept connections from a network. An address that ends
-   * in `/ws` accepts WebSockets. Default `['/ip4/127.0.0.1/tcp/0']`: a free port on loopback, so that nothing is
-   * exposed by accident.
+   * The addresses to listen on, written as libp2p multiaddrs. Use `['/ip4/0.0.0.0/tcp/4700']` to accept connections
+   * from other machines. An address that ends in `/ws` accepts WebSockets.
+   * @defaultValue `['/ip4/127.0.0.1/tcp/0']`, a free port that only this machine can reach
    */
   readonly listen?: readonly string[];
   /** Multiaddrs to advertise in place of the listen addresses, for example behind a NAT. */
   readonly announce?: readonly string[];
   /**
    * Relays connections to members that cannot be dialled, such as those behind a NAT or in a browser. Relayed
-   * connections are encrypted end to end, so this node cannot read them. Default true.
+   * connections are encrypted end to end, so this node cannot read them.
+   * @defaultValue `true`
    */
   readonly relay?: boolean;
   /**
@@ -102,15 +121,22 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * Finds the other nodes of the mesh on this machine. Nodes with the same user and `mesh`, and without `bootstrap`,
    * join each other. They keep their identities in the user's state directory (`QUORATE_STATE_DIR`) unless `dataDir` is
-   * set. One of them runs a validator, whose log persists after they all stop. Default true.
+   * set. One of them runs a validator, whose log persists after they all stop.
    *
    * If false, the node joins only through `bootstrap` and does not become a validator automatically. It stores nothing
    * unless it has a `dataDir`.
+   * @defaultValue `true`
    */
   readonly discover?: boolean;
-  /** Pre-shared key, 64 hex digits (`quorate keygen --network`). Only nodes with the same key can connect. */
+  /**
+   * A secret of 64 hex digits that all members share. Create one with `quorate keygen --network`. Without this or
+   * `allow`, anyone who can reach the port can join the mesh.
+   */
   readonly networkKey?: string;
-  /** The ids of the nodes that may be members. Other nodes are rejected. Default: any node that can connect. */
+  /**
+   * The ids of the nodes that may be members. Other nodes are rejected.
+   * @defaultValue any node that can connect
+   */
   readonly allow?: readonly NodeId[];
   /**
    * Adds transports, peer discovery and services to the node's libp2p (`mesh.libp2p`). `networkKey` and `allow` cover
@@ -125,58 +151,96 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * from valibot, zod or arktype.
    */
   readonly metadata?: StandardSchemaV1<unknown, Custom>;
+  /** Timeouts and limits for calls to agents. */
   readonly calls?: {
     /**
-     * The timeout of a call in milliseconds, if neither the call nor the agent sets one. Default 60,000, which suits
-     * language models. Calls to a dead node still fail within seconds.
+     * The timeout of a call in milliseconds, if neither the call nor the agent sets one. Lower it to notice hanging
+     * agents sooner. Calls to a dead node fail within seconds in any case.
+     * @defaultValue `60000`, which suits language models
      */
     readonly timeoutMs?: number;
-    /** The fraction of calls that may be retries. Default 0.1, which covers a lost node but prevents retry storms. */
+    /**
+     * The fraction of calls that may be retries.
+     * @defaultValue `0.1`, which covers a lost node but prevents retry storms
+     */
     readonly retryBudget?: number;
-    /** Maximum number of calls that one agent handles concurrently. Default 64. */
+    /**
+     * How many calls one agent handles at a time. Lower it if handlers are CPU-bound, and raise it if they mostly wait.
+     * `mesh.setAgentLimits` sets it for one agent.
+     * @defaultValue `64`
+     */
     readonly concurrency?: number;
-    /** Maximum number of calls queued for one agent. Further calls are rejected. Default 1,024. */
+    /**
+     * How many calls may wait for one agent. Further calls fail with `REJECTED` (`mailbox-full`). Adding agents usually
+     * helps more than raising this.
+     * @defaultValue `1024`
+     */
     readonly mailboxSize?: number;
-    /** Maximum encoded size of a message or reply, in bytes. Default 64 MiB. */
+    /**
+     * The largest encoded message, reply or stream item between nodes. To save memory, lower it on all nodes.
+     * @defaultValue 64 MiB
+     */
     readonly maxMessageBytes?: number;
   } & Earlier['calls'];
+  /**
+   * How nodes join and leave. The failure detector itself needs no tuning. It raises false alarms only when the event
+   * loop is blocked, so run heavy computation in worker threads.
+   */
   readonly membership?: {
     /**
      * How many members may falsely report others as unreachable. A member counts as unreachable only when `liars + 1`
-     * observers agree. Default 1.
+     * observers agree. Use the same value on all nodes.
+     * @defaultValue `1`
      */
     readonly liars?: number;
     /**
-     * How long a member stays `unreachable` before it is `removed`, in milliseconds. Default 30,000, which is longer
-     * than most restarts.
+     * How long a member stays `unreachable` before it is `removed`, in milliseconds. Raise it if your restarts take
+     * longer and your program acts on `removed`.
+     * @defaultValue `30000`
      */
     readonly removeAfterMs?: number;
     /**
-     * How long `createMesh` waits for a bootstrap peer before it continues alone, in milliseconds. Default 10,000, or 0
-     * in `hybrid` mode.
+     * How long `createMesh` waits for a member in `bootstrap` before it continues alone, in milliseconds.
+     * @defaultValue `10000`, or 0 in `hybrid` mode
      */
     readonly joinTimeoutMs?: number;
   };
+  /** How many agents and nodes the registry holds. */
   readonly registry?: {
-    /** Maximum number of agents per node. Default 10,000. */
+    /**
+     * How many agents one node may have. Durable agents count only while they are awake.
+     * @defaultValue `10000`
+     */
     readonly maxAgentsPerNode?: number;
     /**
-     * Maximum number of nodes that this node tracks, including itself. Departed nodes are evicted to make room for new
-     * ones. Use the same value on all nodes. Default 1,024.
+     * How many nodes this node keeps track of, including itself. Nodes that have left make room for new ones. Use the
+     * same value on all nodes.
+     * @defaultValue `1024`
      */
     readonly maxNodes?: number;
   };
+  /**
+   * Configures the validators, which are the nodes that store the mesh's state and agree on each change. By default,
+   * each machine offers one. See docs/operations/validators.md.
+   */
   readonly coordination?: CoordinationOptions;
-  /** Receives the warnings and errors that no event reports. Default: writes `warn` and `error` messages to stderr. */
+  /**
+   * Receives log messages. Pass an object with `debug`, `info`, `warn` and `error` methods, such as `console` or a pino
+   * logger.
+   * @defaultValue warnings and errors go to stderr
+   */
   readonly logger?: Logger;
   /**
-   * The minimum level to log, for the whole node or per part: `{ membership: 'debug', rest: 'warn' }`. The `part` field
-   * in the data of each message names its source. Default: `logger` receives all levels.
+   * The lowest level to log, for the whole node or for each part: `{ membership: 'debug', rest: 'warn' }`. The `part`
+   * field of each message names its source: `node`, `network`, `membership`, `replication`, `registry`, `messaging`,
+   * `coordination` (which includes tasks and workflows), `agents`, `variables`, `infrastructure` or `documents`.
+   * @defaultValue `'debug'` if you pass a `logger`. Otherwise only warnings and errors are logged
    */
   readonly logLevel?: LogLevels;
   /**
    * Where traces and metrics go. Pass the `api` of `import * as api from '@opentelemetry/api'`, or `false` to turn
-   * telemetry off. Default: this process's copy of that package, if an OpenTelemetry SDK was started before the mesh.
+   * telemetry off. In a browser, you must pass it to get any.
+   * @defaultValue the OpenTelemetry SDK of this process, if one was started before the mesh
    */
   readonly telemetry?: OpenTelemetryApi | false;
   /**
@@ -186,7 +250,12 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   readonly signal?: AbortSignal;
   /**
    * Returns the running node that this process has started with `reuse` and the same `mesh`, `name` and `dataDir`, if
-   * there is one. Use it in a module that a dev server reloads. The node keeps its first options. Default false.
+   * there is one. Use it in a module that `next dev` or Vite reloads after each edit. It also works across two copies
+   * of Quorate.
+   *
+   * The node keeps its first options, and a warning names those that have changed. Functions, `logger`, `metadata` and
+   * `telemetry` are not compared. `stop` ends the node for all its users, and the next call starts a new one.
+   * @defaultValue `false`
    */
   readonly reuse?: boolean;
 }
@@ -197,7 +266,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
  */
 export interface CoordinationOptions {
   /**
-   * The node ids of the initial validators, which found the group of this mesh. Give the same list to each of them.
+   * The node ids of the initial validators, which create this mesh together. Give the same list to each of them.
    * `'self'` stands for this node, and `ensureNodeKey` of `quorate/admin` returns the id for a data directory.
    *
    * On a node that is not in the list, this option pins the founders, so that a peer cannot substitute others.
@@ -205,62 +274,65 @@ export interface CoordinationOptions {
   readonly validators?: readonly (NodeId | 'self')[];
   /**
    * How many malicious validators the group tolerates. The group needs at least 3f + 1 validators. With 0, it tolerates
-   * only crashes and a majority decides, as in Raft. Default: the maximum for the group's size, ⌊(n − 1) / 3⌋.
+   * only crashes and a majority decides, as in Raft.
+   * @defaultValue the most that n validators can tolerate, ⌊(n − 1) / 3⌋
    */
   readonly f?: number;
   /**
-   * The id of the only validator group to accept from peers: 64 hex digits (see `quorate validators`). Default: the
-   * group that the peers report.
+   * The id of the only group of validators to accept: 64 hex digits, which `quorate validators` prints.
+   * @defaultValue the group that other members report
    */
   readonly group?: string;
   /**
-   * When a node that knows no validators founds the mesh, if `bootstrap` names other hosts. Default `'majority'`.
-   * - `'majority'`: once a majority of the listed hosts has confirmed that it knows no validators either.
-   * - `'now'`: at once. Use it for one start only: with an empty disk, this node would found a second group.
+   * When a node that finds no validators creates a new mesh, if `bootstrap` names other hosts.
+   * - `majority`: Once a majority of the listed hosts has confirmed that it knows no validators either.
+   * - `now`: At once. Use it for one start only, because with an empty disk this node would create a second group.
+   * @defaultValue `'majority'`
    */
   readonly found?: 'majority' | 'now';
   /**
-   * Whether a validator on this node syncs its votes to disk before it sends them. Default true, which needs a
-   * directory: `dataDir`, or the one that `discover` chooses.
+   * Whether a validator on this node writes its votes to disk before it sends them. That needs a directory: `dataDir`,
+   * or the one that `discover` chooses.
    *
-   * If false, the votes are kept only in memory. A restarted process is then rejected if it returns as the same
-   * validator.
+   * If false, the votes are kept only in memory, and a restarted process is rejected if it returns as the same
+   * validator. Without a `dataDir`, such a node stores nothing, and does not look for others on this machine.
+   * @defaultValue `true`
    */
   readonly durable?: boolean;
-  /** The default timeout of an operation, in milliseconds. Default 10,000. */
+  /**
+   * The timeout of an operation that sets none, in milliseconds.
+   * @defaultValue `10000`
+   */
   readonly timeoutMs?: number;
   /**
-   * How this validator approves changes to the set of validators. Default `'vote'`, or `'trust'` if the validators are
-   * chosen automatically.
-   * - `'vote'`: the operator of each validator votes for the change (`coordination.validators.add`).
-   * - `'trust'`: this validator approves every change that another validator has voted for. Use it only if one owner
+   * How this validator approves changes to the set of validators.
+   * - `vote`: The operator of each validator votes for the change (`coordination.validators.add`).
+   * - `trust`: This validator approves every change that another validator has voted for. Use it only if one owner
    *   runs all validators. Of different changes that are asked for within five seconds, it may approve only one.
+   * @defaultValue `'vote'` if you list the validators, and otherwise `'trust'`
    */
   readonly changes?: 'vote' | 'trust';
   /**
-   * The number of validators up to which members are promoted automatically. Candidates are members with the role
-   * `validator` that have run for a while. They also replace validators that are permanently gone. Needs
-   * `changes: 'trust'` on all validators, and members that trust each other.
-   *
-   * Default: 0 (off) if you list the validators, and otherwise 4, one per machine. With 1, only the machine that
-   * founded the mesh decides.
+   * Members become validators automatically until there are this many. Candidates are members with the role `validator`
+   * that have run for a while. They also replace validators that are permanently gone. This needs `changes: 'trust'` on
+   * all validators, and members that trust each other. With 1, only the machine that created the mesh decides. In
+   * `hybrid` mode, the number applies to the zone.
+   * @defaultValue 4, one for each machine, or 3 in `hybrid` mode. It is 0 (off) if you list the validators
    */
   readonly promoteUpTo?: number;
   /**
    * The node ids of the zone's validators, for a zone with several devices in `hybrid` mode. Give the same list to each
-   * of them. A majority decides. `'self'` stands for this node. Default: the zone's first device is its validator, and
-   * up to two other long-running devices are added.
+   * of them. A majority decides. `'self'` stands for this node.
+   * @defaultValue the zone's first device, and later up to two other long-running devices
    */
   readonly zoneValidators?: readonly (NodeId | 'self')[];
-  /**
-   * The application's state machines (see `defineStateMachine`). Give the same list to every validator. Default none.
-   */
+  /** Your own state machines, from `defineStateMachine`. Give the same list to every validator. */
   readonly machines?: readonly DefinedStateMachine[];
   /**
-   * How many bytes of tasks, runs of workflows, maps and saved states the mesh may keep; at least 1 MiB. Give the same
-   * number to every node that may be a validator. Open work may go on to 150 %, and the files take up to twice that.
-   *
-   * Default: a third of the free disk space, which follows the disk. Without a disk, an eighth of the memory.
+   * How many bytes of tasks, workflow runs, maps and saved states the mesh may keep; at least 1 MiB. Give the same
+   * number to every node that may be a validator. Work that has already started may use up to 150 % of the quota, and
+   * the files on disk can take twice that.
+   * @defaultValue a third of the free disk space, adjusted as that changes. Without a disk, an eighth of the memory
    */
   readonly quotaBytes?: number;
 }

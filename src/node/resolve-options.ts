@@ -124,7 +124,7 @@ const level = v.picklist(logLevels);
 
 const groups = { calls, membership, registry, coordination, libp2p };
 
-const schema = v.object({
+export const schema = v.object({
   mode: v.optional(v.picklist(['local', 'cluster', 'hybrid'], "must be 'local', 'cluster' or 'hybrid'"), 'local'),
   mesh: v.optional(label, 'default'),
   name: v.optional(
@@ -187,7 +187,7 @@ const schema = v.object({
 });
 
 /** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */
-const ofClusters = [
+export const ofClusters = [
   'encryptionKey',
   ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
   ...['validators', 'f', 'group', 'found', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(

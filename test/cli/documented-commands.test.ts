@@ -1,5 +1,5 @@
 /** Commands that the documents show exist, with all their flags. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runUntil } from './ran.ts';
@@ -9,7 +9,7 @@ const documents = [
   'README.md',
   'SECURITY.md',
   'llms.txt',
-  ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`),
+  ...globSync(['docs/*.md', 'docs/{guide,operations,reference,contributing}/*.md'], { cwd: root }),
 ];
 
 /** In code within lines, and at the beginning of lines between fences. What follows `--` is another program's. */
@@ -25,7 +25,7 @@ const helpOf = async (...words: string[]): Promise<string> => {
   return out;
 };
 
-test.each(documents.filter((name) => /\.(md|txt)$/.test(name)))('%s', async (document) => {
+test.each(documents)('%s', async (document) => {
   const commands = [...new Set(commandsOf(readFileSync(join(root, document), 'utf8')))];
   const names = [...(await helpOf()).matchAll(/^ {2}([a-z]+) /gm)].map(([, name = '']) => name);
   const wrong: string[] = [];

@@ -10,7 +10,10 @@
  * Nothing else is special, because real file names contain brackets, and braces without a comma.
  */
 
-/** Maximum number of patterns in one call, after brace expansion. */
+/**
+ * Paths or patterns in one call of a claim, after braces are expanded. More are refused with `INVALID_ARGUMENT`.
+ * @limit Coordination
+ */
 export const maxPatterns = 64;
 
 /** A pattern without braces. */

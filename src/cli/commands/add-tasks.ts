@@ -33,16 +33,31 @@ const refusals: readonly ErrorCode[] = [
   'UNSUPPORTED_VALUE',
 ];
 
+const help = `
+With --lines, each line that is not empty is the JSON input of one task. The
+task's key is --key (or a random prefix) and the line number, as in crawl-1.
+The other flags apply to all tasks.
+
+The command stops at a bad line, a refusal or Ctrl-C, and prints the --key and
+--from-line with which to continue. With --json, the error's data has 'added',
+'key' and 'nextLine', and 'unknownUntil' if more lines may have been added.
+
+A line that is sent again makes no second task while the mesh keeps the first,
+by default for a day after it is done. So do not insert or remove earlier lines
+before you continue.
+  quorate tasks add pages --lines pages.jsonl --key crawl`;
+
 export function addTasks(operation: Operation): CliCommand {
   const one = asking(operation);
   return {
     ...one,
+    help,
     input: {
       ...one.input,
       input: argument('[input]', 'the input for the worker: JSON, or plain text', jsonOrText),
       lines: option(
         '--lines <file>',
-        "JSON Lines: a task from each line, with the key KEY-LINE; '-' reads standard input",
+        "add a task for each line of this JSON Lines file; '-' reads standard input",
         text,
       ),
       fromLine: option('--from-line <n>', 'with --lines: skip the lines before this one', wholeFrom(1)),

@@ -20,7 +20,7 @@ export const backup = command({
     dataDir: option('--data-dir <dir>', 'the data directory to back up (default: that of the running node)', text),
     incomplete: option(
       '--incomplete',
-      'go on without large values, saved states or documents that the node lacks or cannot read',
+      'continue even if some large values, saved states or documents are missing or unreadable',
       flag,
     ),
     encryptionKeyFile,
@@ -75,7 +75,7 @@ export async function machinesIn(paths: readonly string[] = []): Promise<NonNull
 
 export const recover = command({
   name: 'recover',
-  summary: 'continue a mesh from one validator',
+  summary: 'rebuild a mesh from one validator after the others are lost',
   input: {
     dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
     backup: option('--backup <file>', "a file from 'quorate backup'; '-' reads standard input", text),

@@ -10,8 +10,8 @@ import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const founding = `
-To found a group of validators, create their keys first. Then start each one
-with the ids of all:
+To choose the validators of a new mesh, create their keys first. Then start each
+one with the ids of all:
   for n in 1 2 3 4; do quorate keygen --data-dir node-$n; done
   ids=ID1,ID2,ID3,ID4
   quorate up --data-dir node-1 --validators $ids --listen 4701

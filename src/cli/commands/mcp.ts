@@ -8,7 +8,7 @@ import { exitCodes } from '../exit-codes.ts';
 
 export const mcp = command({
   name: 'mcp',
-  summary: 'tools for coding agents (MCP)',
+  summary: 'run an MCP server with tools for coding agents',
   input: {
     agent: option('--agent <name>', 'the name that other agents see (default: agent-<process id>)', text),
     owner: option('--owner <session>', 'claims with the same owner never conflict (default: a random owner)', text),

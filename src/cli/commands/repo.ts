@@ -35,7 +35,7 @@ export const repo = command({
   name: 'repo',
   summary: 'let coding agents share this repository',
   input: {
-    action: argument('[action]', "'remove' undoes everything", oneOf('remove')),
+    action: argument('[action]', "'remove' undoes the setup", oneOf('remove')),
     listen: option('--listen <address...>', 'let other machines join here: host:port or port', addresses),
     bootstrap: option('--bootstrap <address...>', 'join the mesh of another machine', addresses),
     networkKeyFile: option('--network-key-file <file>', "the network key, from 'quorate keygen --network'", text),

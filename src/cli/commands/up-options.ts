@@ -31,15 +31,15 @@ export const input = {
   mesh: option('--mesh <name>', 'the mesh to join; meshes with different names never merge (default: default)', text),
   name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
-  hybrid: option('--hybrid', 'keep this zone working and deciding when it is cut off from the others', flag),
-  replicate: option('--replicate <part>', "'zone': keep only the data of this zone", oneOf('all', 'zone')),
+  hybrid: option('--hybrid', 'keep this zone working while it is cut off from the rest of the mesh', flag),
+  replicate: option('--replicate <part>', "'all' (default), or with --hybrid 'zone' to keep only this zone's data", oneOf('all', 'zone')),
   dataDir: option(
     '--data-dir <dir>',
     'store the identity and data here (default: a directory per user and mesh)',
     text,
   ),
   ephemeral: option('--ephemeral', 'store nothing, and do not look for other nodes on this machine', flag),
-  listen: option('--listen <address...>', 'multiaddr, host:port or port (default: a free port on loopback)', addresses),
+  listen: option('--listen <address...>', 'where to listen for other nodes: a port, host:port or multiaddr (default: a free port on loopback)', addresses),
   announce: option('--announce <address...>', 'advertise these addresses instead of the listen addresses', addresses),
   relay: option('--no-relay', 'do not relay for members that cannot be dialled', flag),
   bootstrap: option('--bootstrap <address...>', 'addresses of members to join through; one is enough', addresses),
@@ -51,7 +51,7 @@ export const input = {
   allow: option('--allow <ids>', 'only these node ids may be members: id,id,…', names),
   validators: option(
     '--validators <ids>',
-    "found the validator group with these nodes: id,id,… ('self': this node)",
+    "the first validators of a new mesh: id,id,… ('self' is this node)",
     names,
   ),
   f: option(
@@ -62,7 +62,7 @@ export const input = {
   group: option('--group <id>', "accept only this group of validators ('quorate validators' shows its id)", text),
   found: option(
     '--found <when>',
-    "found the mesh when a 'majority' of --bootstrap agrees (default), or 'now': for one start only",
+    "when to create a new mesh: once a 'majority' of --bootstrap agrees (default), or 'now' (use this for one start only)",
     oneOf('majority', 'now'),
   ),
   trustChanges: option(
@@ -86,7 +86,7 @@ export const input = {
     text,
   ),
   archiveKeep: option('--archive-keep <time>', 'how far back a restore can go (default: 7d)', period),
-  coldAfter: option('--cold-after <time>', "when unused large values leave the disk (default: 1h), or 'never'", period),
+  coldAfter: option('--cold-after <time>', "move large values to the archive when unused for this long (default: 1h), or 'never'", period),
   encryptionKeyFile,
   echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
@@ -95,31 +95,31 @@ export const input = {
     words,
   ),
   mcp: option('--mcp <port>', "also serve coding agents, as 'quorate mcp --http' does", wholeFrom(0)),
-  log: option('--log <levels>', 'warn, info, debug; or membership=debug,rest=warn', levels),
-  metrics: option('--metrics <address>', 'serve /metrics for Prometheus there, e.g. at 9464', listenAddress),
+  log: option('--log <levels>', 'the log level: warn, info or debug, or one for each part, as in membership=debug,rest=warn', levels),
+  metrics: option('--metrics <address>', 'serve /metrics for Prometheus on this port or host:port, such as 9464', listenAddress),
   health: option(
     '--health <address>',
-    'serve /livez and /readyz over HTTP there: 8080, or 0.0.0.0:8080',
+    'serve /livez and /readyz on this port or host:port',
     listenAddress,
   ),
   dashboard: option(
     '--dashboard [address]',
-    'serve a status page at this address (default: a free port on loopback)',
+    'serve the web dashboard at this address (default: a free port on loopback)',
     anyListenAddress,
   ),
   dashboardChanges: option(
     '--dashboard-changes',
-    'allow changes from that page, such as approving, retrying and cancelling',
+    'allow changes from the dashboard, such as approving, retrying and cancelling',
     flag,
   ),
-  http: option('--http <address>', 'serve the API for other languages there: 8080, or 0.0.0.0:8080', listenAddress),
+  http: option('--http <address>', 'serve the HTTP API and WebSocket clients on this port (loopback only) or host:port', listenAddress),
   httpTokenFile: option(
     '--http-token-file <file>',
-    'its token (default: QUORATE_HTTP_TOKEN, else one that is kept in the data directory)',
+    "the HTTP API's own token (default: QUORATE_HTTP_TOKEN, or a generated one in the data directory)",
     text,
   ),
-  httpAdmin: option('--http-admin', 'let its clients also administer the mesh', flag),
-  httpOrigins: option('--http-origins <origins>', 'let pages of these origins use it: https://app.example,…', names),
+  httpAdmin: option('--http-admin', "also serve the administration routes, which need the API's own token", flag),
+  httpOrigins: option('--http-origins <origins>', 'let web pages of these origins use the HTTP API (CORS): https://app.example,…', names),
   control: option('--no-control', 'do not open a control socket; other commands then cannot reach this node', flag),
 };
 export type Options = Input<typeof input>;

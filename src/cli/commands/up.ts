@@ -23,7 +23,15 @@ const slowStartMs = 1_000;
 
 export const up = command({
   name: 'up',
-  summary: 'run a node until Ctrl-C; others join it',
+  help: `
+If you pipe the output into a program that exits, the node leaves the mesh and
+exits with 1.
+
+Nodes on one machine find each other by themselves. Try it in three terminals:
+  quorate up --echo
+  quorate up
+  quorate call echo hello`,
+  summary: 'run a node until Ctrl-C',
   hint: "to choose a port, type '--listen 4700'",
   input,
   isOffline: true,

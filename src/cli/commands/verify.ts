@@ -25,7 +25,7 @@ const input = {
 
 export const verify = command({
   name: 'verify',
-  summary: 'check a certificate offline',
+  summary: 'check the certificate of a vote or auction, offline',
   input,
   isOffline: true,
   async run({ file, ...trusted }, { terminal, interrupted, json }) {

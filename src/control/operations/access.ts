@@ -22,9 +22,9 @@ export const access: readonly Operation[] = [
   operation({
     name: 'access grant',
     access: 'local',
-    summary: 'print a token for a client',
+    summary: 'create a token for a client, and print it',
     input: {
-      subject: argument('<subject>', 'who the client is', text),
+      subject: argument('<subject>', 'the id of the user or service that the token is for', text),
       grant: argument('<grant>', `what it may do, as JSON: ${example}`, json),
       expiresInMs: option('--expires-in <ms>', 'how long the token is valid (default: an hour)', wholeFrom(1)),
     },
@@ -38,10 +38,10 @@ export const access: readonly Operation[] = [
   operation({
     name: 'access revoke',
     access: 'local',
-    summary: 'end the tokens of a subject, or one token',
+    summary: 'revoke all tokens of a user, or a single token',
     input: {
-      subject: argument('[subject]', 'whose tokens end', text),
-      token: option('--token <token>', 'only this token', json),
+      subject: argument('[subject]', 'the user or service whose tokens to revoke', text),
+      token: option('--token <token>', 'revoke only this token', json),
     },
     run: (mesh, what) => mesh.access.revoke(what as { subject: string }),
     text: () => 'revoked\n',
@@ -49,9 +49,9 @@ export const access: readonly Operation[] = [
   operation({
     name: 'access rotate-signing-key',
     access: 'local',
-    summary: 'sign further tokens with new keys',
+    summary: 'replace the keys that sign new tokens',
     input: {
-      graceMs: option('--grace <ms>', 'when earlier tokens end (default: when they expire)', wholeFrom(0)),
+      graceMs: option('--grace <ms>', 'how long existing tokens stay valid (default: until they expire)', wholeFrom(0)),
     },
     run: (mesh, options) => mesh.access.rotateSigningKey(options),
     text: () => 'Further tokens are signed with new keys.\n',
@@ -59,10 +59,10 @@ export const access: readonly Operation[] = [
   operation({
     name: 'access exclude',
     access: 'local',
-    summary: 'vote to exclude a member for good',
+    summary: 'vote to exclude a member from the mesh permanently',
     input: {
       member: argument('<node>', 'the name or id of the member', text),
-      force: option('--force', 'even if some members are too old to follow', flag),
+      force: option('--force', 'exclude it even if some members run a version that cannot enforce this', flag),
     },
     run: async (mesh, { member, ...options }) =>
       mesh.access.exclude(

@@ -25,10 +25,10 @@ type QueryOptions = NonNullable<Parameters<Registry['query']>[1]>;
 const input = {
   limit: option('--limit <n>', 'maximum number of agents', wholeFrom(0)),
   order: option('--order <path>', 'sort by this field, e.g. capacity.cpu', text),
-  desc: option('--desc', 'largest first', flag),
+  desc: option('--desc', 'sort in descending order', flag),
   scope: option(
     '--scope <scope>',
-    'cluster, zone (that of the queried node) or node (only the queried node)',
+    "where to look: the whole 'cluster', this node's 'zone', or only this 'node'",
     oneOf('cluster', 'zone', 'node'),
   ),
 };
@@ -43,7 +43,7 @@ export const agents = operation({
   name: 'agents',
   access: 'local',
   isReading: true,
-  summary: 'list or find agents, or show one of them',
+  summary: 'list, find, start, stop and move agents',
   input: {
     criteria: argument(
       '[terms...]',
@@ -51,7 +51,7 @@ export const agents = operation({
       agentOrCriteria,
     ),
     ...input,
-    all: option('--all <kind>', 'list the agents KIND/KEY, also those that sleep', text),
+    all: option('--all <kind>', 'list the durable agents of this kind, including sleeping ones', text),
     prefix: option('--prefix <text>', 'with --all: only keys that start with this', text),
   },
   check({ all, prefix, limit: _, ...others }) {

@@ -39,13 +39,13 @@ function missing(name: string, wanted: string): never {
 export const atoms: readonly Operation[] = [
   operation({
     name: 'counter',
-    access: { needs: ({ name, add }) => [{ verb: add === undefined ? 'read' : 'write', resource: 'counters', name }] },
+    access: { help: '`read` on `counters` for `name`, or `write` if `add` is given', needs: ({ name, add }) => [{ verb: add === undefined ? 'read' : 'write', resource: 'counters', name }] },
     reply: replies.whole,
     summary: 'read or add to a shared counter',
     hint: "to add 1, type '--add 1'",
     input: {
       name: argument('<name>', 'the name of the counter', text),
-      add: option('--add <n>', 'a whole number, which may be negative', wholeFrom()),
+      add: option('--add <n>', 'add this whole number, which may be negative', wholeFrom()),
       timeoutMs,
     },
     run: (mesh, { name, add, ...options }, { signal }) => {
@@ -123,7 +123,7 @@ export const atoms: readonly Operation[] = [
     input: {
       map,
       prefix: option('--prefix <text>', 'only keys with this prefix', text),
-      seen: option('--seen <json>', 'begin with what differs from these versions: {"key": 7}', versions),
+      seen: option('--seen <json>', 'skip the entries that you already have, given by version: {"key": 7}', versions),
     },
     isEndless: true,
     async *run(mesh, { map: name, prefix, seen }, { signal }) {

@@ -84,7 +84,7 @@ export const auctions: readonly Operation[] = [
   operation({
     name: 'auction bid',
     access: 'administration',
-    summary: 'bid on behalf of an agent of the queried node, which reveals a sealed bid automatically',
+    summary: 'bid for an agent on this node; a sealed bid is revealed automatically',
     input: {
       id,
       amount: argument('<amount>', 'the amount to bid', amount),

@@ -22,9 +22,9 @@ const namesOrCount = {
 export const barrier = operation({
   name: 'barrier',
   access: 'administration',
-  summary: 'wait for others at a barrier',
+  summary: 'wait until all participants have reached a barrier',
   input: {
-    id: argument('<id>', 'the id of the barrier; callers with the same id and terms meet there', text),
+    id: argument('<id>', 'the id of the barrier; all participants must use the same id and options', text),
     timeoutMs: timeout(),
     participants: option('--participants <names>', 'the number of participants, or their names: a,b,c', namesOrCount),
     perZone: option('--per-zone <counts>', 'the number of participants in each zone: eu-1=5,eu-2=3', counts()),

@@ -26,16 +26,19 @@ const strategies = ['nearestHealthy', 'leastLoaded', 'roundRobin', 'random', 'sa
 
 const how = {
   strategy: option('--strategy <name>', `how --where chooses: ${strategies.join(', ')}`, oneOf(...strategies)),
-  method: option('--method <name>', 'a method of the agent', text),
+  method: option('--method <name>', 'the method to call', text),
   timeoutMs: option(
     '--timeout <ms>',
-    'deadline in milliseconds (default: what the agent states, else 60000)',
+    "how long to wait for the reply (default: the agent's own timeout, or 60000)",
     milliseconds,
   ),
 };
 
 export const call = operation({
   name: 'call',
+    help: `
+To call a method of the durable agent with the kind 'cart' and the key 'ada':
+  quorate call cart/ada '{"item": "tea"}' --method add`,
   access: 'local',
   summary: 'call an agent and print its reply',
   input: {
@@ -105,8 +108,8 @@ export const calls: readonly Operation[] = [
     summary: 'call an agent and return its reply',
     input: {
       ...ofOne,
-      key: option('--key <text>', 'a durable method runs once for each key of a subject; others ignore it', text),
-      again: option('--again', 'the call may have arrived before, so it goes on only if it is durable', flag),
+      key: option('--key <text>', 'idempotency key: a durable method runs once for each user and key; other methods ignore it', text),
+      again: option('--again', 'marks a retry, which is accepted only if the method is durable', flag),
     },
     check(asked) {
       checkTarget(asked);
@@ -130,11 +133,11 @@ export const calls: readonly Operation[] = [
     access: calling,
     reply: v.object({ id: v.string() }),
     isReading: true,
-    summary: 'return the id that the run of a durable call has, whether or not it exists',
+    summary: 'return the run id of a durable call, without checking that the run exists',
     input: {
       agent: keyed,
       method: requiredOption('--method <name>', 'the durable method', text),
-      key: requiredOption('--key <text>', 'the key of the call', text),
+      key: requiredOption('--key <text>', 'the idempotency key of the call', text),
     },
     run: async (_, { agent, method, key }, { client }) => ({
       id: runIdOf(agent, method, callKeyOf(client?.subject, key)),
@@ -146,7 +149,7 @@ export const calls: readonly Operation[] = [
     reply: v.object({ state: replies.value }),
     isReading: true,
     isEndless: true,
-    summary: 'read what an agent publishes of its state, and then each change',
+    summary: "read an agent's published state, and then each change",
     input: { agent: keyed },
     async *run({ agents }, { agent }, { signal }) {
       for await (const state of agents.watch(agent, { signal })) yield { state };

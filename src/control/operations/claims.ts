@@ -10,7 +10,7 @@ import { hold } from './locks.ts';
 export const claim = operation({
   name: 'claim',
   access: 'local',
-  summary: 'hold files while a command runs',
+  summary: 'claim files while a command runs',
   input: {
     paths: argument('<paths...>', "files, folders or patterns, such as src/auth, 'docs/*.md' and port:3000", words),
     purpose: requiredOption('--purpose <text>', 'the reason, shown to others who want the same paths', text),

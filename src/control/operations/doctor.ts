@@ -13,7 +13,7 @@ export const doctor = operation({
   name: 'doctor',
   access: 'local',
   isReading: true,
-  summary: 'check a running node, or this machine',
+  summary: 'diagnose problems with a node or this machine',
   input: {},
   async run(mesh, _, { facts, signal }) {
     await mesh.infrastructure.limits(); // Refreshes the totals of the limits.

@@ -16,7 +16,7 @@ const bytes: Kind<Uint8Array> = {
 const sentBytes = v.optional(v.object({ $bytes: replies.text }));
 
 const name = argument('<name>', 'the name of the document', text);
-const generation = option('--generation <n>', 'of an earlier watch; fails if it was deleted since', wholeFrom(0));
+const generation = option('--generation <n>', 'the generation from an earlier watch; the request fails if the document was deleted since', wholeFrom(0));
 
 /** The open watches of this process. */
 const visits = new Map<string, Awaited<ReturnType<Mesh['documents']['visit']>>>();
@@ -26,7 +26,7 @@ const watch = operation({
   name: 'documents watch',
   summary: 'follow the content and presence of a document',
   access: needs('read', 'documents', 'name'),
-  input: { name, generation, vector: option('--vector <bytes>', 'the state vector of what you have', bytes) },
+  input: { name, generation, vector: option('--vector <bytes>', 'the Yjs state vector of your copy', bytes) },
   reply: v.object({
     update: sentBytes,
     awareness: sentBytes,
@@ -77,7 +77,7 @@ const present = operation({
   access: needs('read', 'documents', 'name'),
   input: {
     name,
-    visit: argument('<visit>', 'of an open watch on this node', text),
+    visit: argument('<visit>', 'the visit id from a watch that is open on this node', text),
     awareness: argument('<awareness>', 'an awareness update of y-protocols', bytes),
   },
   reply: replies.nothing,

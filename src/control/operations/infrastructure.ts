@@ -34,7 +34,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers reset',
     access: 'administration',
-    summary: 'close a breaker on all nodes in its scope',
+    summary: 'close a breaker on all nodes in its scope, so that calls pass again',
     input: breaker,
     async run(mesh, { id, agent }) {
       const found = breakerOf(mesh, id);
@@ -46,7 +46,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers trip',
     access: 'administration',
-    summary: 'open a breaker on all nodes in its scope',
+    summary: 'open a breaker on all nodes in its scope, so that calls are refused',
     input: { ...breaker, ms: option('--for <ms>', 'for this long (default: until it is reset)', wholeFrom(1)) },
     async run(mesh, { id, agent, ms }) {
       const found = breakerOf(mesh, id);
@@ -59,7 +59,7 @@ export const infrastructure: readonly Operation[] = [
     name: 'limits list',
     access: 'administration',
     isReading: true,
-    summary: 'show the share, demand and refusals of this node, and the totals of all nodes',
+    summary: 'list the rate limits, with their use on this node and in the whole mesh',
     isDefault: true,
     input: {},
     async run({ infrastructure: all }) {
@@ -72,7 +72,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'limits resume',
     access: 'administration',
-    summary: 'end the pause of a limit, on all nodes',
+    summary: 'resume a paused rate limit on all nodes',
     input: { id: argument('<id>', 'the id of the limit', text) },
     async run({ infrastructure: all }, { id }) {
       const found = all.limiter(id);
@@ -89,7 +89,7 @@ export const infrastructure: readonly Operation[] = [
     name: 'monitors',
     access: 'administration',
     isReading: true,
-    summary: 'list monitors with value and level',
+    summary: 'list the monitors with their values and alert levels',
     input: {},
     run: async (mesh) => mesh.infrastructure.status().monitors,
     text: describeMonitors,

@@ -27,7 +27,7 @@ export const keyedAgents: readonly Operation[] = [
     name: 'agents kinds',
     access: 'administration',
     isReading: true,
-    summary: 'count the agents that may sleep, by kind',
+    summary: 'count the durable agents of each kind, and how many are awake',
     input: { timeoutMs },
     run: ({ agents }, options, { signal }) => agents.kinds({ ...options, signal }),
   }),
@@ -35,11 +35,11 @@ export const keyedAgents: readonly Operation[] = [
     name: 'agents find',
     access: 'administration',
     isReading: true,
-    summary: 'list agents by the beginning of their keys, also those that sleep',
+    summary: 'list durable agents by key prefix, without waking them',
     input: {
       kind: option('--kind <kind>', 'only this kind (default: all kinds with idleMs)', text),
-      prefix: option('--prefix <text>', 'how the key begins; without --kind also KIND/KEY', text),
-      after: option('--after <key>', 'with --kind: continue behind this key', text),
+      prefix: option('--prefix <text>', 'only keys with this prefix; without --kind, it also matches KIND/KEY', text),
+      after: option('--after <key>', 'with --kind: only keys after this one, for the next page', text),
       limit,
     },
     check({ kind, after }) {
@@ -54,10 +54,13 @@ export const keyedAgents: readonly Operation[] = [
   }),
   operation({
     name: 'inspect',
+    help: `
+Shows the agent's state, lists, alarms, runs, streams and last error. A state
+is cut off after 40,000 characters, except with --json.`,
     access: 'administration',
     route: 'agents inspect',
     isReading: true,
-    summary: 'show what an agent has, without waking it',
+    summary: "show a durable agent's state and work, without waking it",
     input: { id, state: option('--no-state', 'leave out its state', flag), timeoutMs },
     async run(mesh, { id: wanted, state: withState = true, ...options }, { signal }): Promise<AgentPage> {
       const waitOptions = { ...options, signal };

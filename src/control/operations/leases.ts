@@ -14,8 +14,11 @@ import { queue } from './queues.ts';
 import { scoped } from './scope.ts';
 
 const defaultLeaseMs = 10_000;
-/** Half of the longest lease that the validators give. See `nodeLeaseMs`. */
-const maxLeaseMs = 1_800_000;
+/**
+ * A client's lease on a task, lock or claim (`leaseMs`). The client can renew it any number of times.
+ * @limit Clients and HTTP
+ */
+const maxLeaseMs = 1_800_000; // Half of the longest lease that the validators give. See `nodeLeaseMs`.
 const inRange = `must be whole milliseconds, 100 to ${maxLeaseMs}`;
 const leaseLength: Kind<number> = {
   schema: v.pipe(v.number(inRange), v.integer(inRange), v.minValue(100, inRange), v.maxValue(maxLeaseMs, inRange)),
@@ -37,10 +40,10 @@ const leaseInput = {
     () => defaultLeaseMs,
   ),
   timeoutMs: timeout(),
-  wait: option('--no-wait', 'with false, only if it is available now', flag),
+  wait: option('--no-wait', 'do not wait for it to become available', flag),
 };
 const lease = argument('<lease>', 'the id of the lease', anyText);
-const noteHelp = 'for people, and for the next worker of the task: at most 4 KiB';
+const noteHelp = "a note of at most 4 KiB, for people and for the task's next worker";
 
 const renewalFields = {
   expiresInMs: v.pipe(replies.whole, v.description('The lease ends after this time, unless it is renewed.')),
@@ -138,7 +141,7 @@ function ofHolder<Of extends Fields>(
   toAct: (input: Input<Of>) => LeaseRequest,
 ): Operation<Of> {
   return operation({
-    access: { needs: (input) => onLease.needs(toAct(input)) },
+    access: { help: '`work` on `tasks` for the queue of a task, or `hold` on `locks` for a lock or claim', needs: (input) => onLease.needs(toAct(input)) },
     repeatable,
     reply: replies.nothing,
     ...declared,
@@ -150,7 +153,7 @@ export const leases: readonly Operation[] = [
   ...acquiring.map(scoped),
   acquiringClaims,
   ofHolder(
-    { name: 'leases renew', summary: 'keep a task, lock or claim for another lease', input: { lease }, reply: renewal },
+    { name: 'leases renew', summary: 'renew the lease on a task, lock or claim', input: { lease }, reply: renewal },
     (input) => ({ ...input, action: 'renew' }),
   ),
   ofHolder(
@@ -185,7 +188,7 @@ export const leases: readonly Operation[] = [
       input: {
         lease,
         error: argument('<error>', 'what went wrong', anyText),
-        retry: option('--no-retry', 'with false, the task gets no further attempt', flag),
+        retry: option('--no-retry', 'fail the task without further attempts', flag),
       },
     },
     ({ error, ...input }) => ({ ...input, action: 'fail', value: error }),

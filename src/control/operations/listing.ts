@@ -6,12 +6,20 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { option, wholeFrom } from '../field.ts';
 import { paint } from '../text.ts';
 
+/**
+ * Tasks or map entries that one command or route lists. A longer list is refused, so narrow it with `limit`, `state` or
+ * `prefix`.
+ * @limit Clients and HTTP
+ */
 export const maxListed = 100_000;
-/** The bytes of values in one list. Later items have `omittedBytes` instead. */
+/**
+ * The values in one list of tasks or map entries. Later items have their size in `omittedBytes` instead.
+ * @limit Clients and HTTP
+ */
 const maxListedBytes = 32 * 1024 * 1024;
 
 const whole = wholeFrom(1);
-export const limit = option('--limit <n>', `only the first n (at most ${maxListed})`, {
+export const limit = option('--limit <n>', `maximum number of items (at most ${maxListed})`, {
   ...whole,
   schema: v.pipe(whole.schema, v.maxValue(maxListed, `must be at most ${maxListed}`)),
 });

@@ -55,7 +55,7 @@ export const proposals: readonly Operation[] = [
   operation({
     name: 'propose',
     access: 'administration',
-    summary: 'have agents vote',
+    summary: 'ask agents to vote on a proposal',
     input: {
       proposal: argument('<proposal>', 'JSON, or plain text', json),
       participants: requiredOption(
@@ -67,7 +67,7 @@ export const proposals: readonly Operation[] = [
       zones: option('--zones <zones>', 'more than half of each of these zones must agree, too', names),
       id: option(
         '--id <id>',
-        'the id of the proposal (default: random); the same id and terms refer to the same proposal',
+        'the id of the proposal (default: random); repeating it with the same options starts no second vote',
         text,
         () => crypto.randomUUID(),
       ),

@@ -35,8 +35,8 @@ type Group = Groups extends AsyncIterable<infer One> ? One : never;
 const loadOf = ({ running, ready, waiting }: Group): number => running + ready + waiting;
 
 export const queues: readonly Operation[] = [
-  pauseCommand('pause', 'let no worker take a task of a queue; running tasks finish'),
-  pauseCommand('resume', 'end the pause of a queue'),
+  pauseCommand('pause', 'stop handing out the tasks of a queue; running tasks finish'),
+  pauseCommand('resume', 'resume a paused queue'),
   operation({
     name: 'tasks result',
     access: onTasks('read', 'key'),
@@ -73,7 +73,7 @@ export const queues: readonly Operation[] = [
   operation({
     name: 'tasks limit',
     access: 'administration',
-    summary: 'replace the limits that each group of a queue has, or those of one group',
+    summary: 'replace the concurrency and rate limits of all groups in a queue, or of one group',
     input: {
       queue,
       group: option('--group <name>', 'only for this group', text),

@@ -8,6 +8,11 @@ import * as replies from '../replies.ts';
 
 type Limiter = ReturnType<Mesh['infrastructure']['rateLimiter']>;
 
+/**
+ * Rate limits that clients have defined and are using on one node. Another is refused with `LIMIT_EXCEEDED`, so use one
+ * limit with many keys.
+ * @limit Clients and HTTP
+ */
 const maxDefined = 1_000;
 /** A new limit begins with a full burst, so two clients must not replace each other's in turn. */
 const idleMs = 10_000;
@@ -15,9 +20,9 @@ const definedByClients = new WeakMap<Mesh, Map<Limiter, { readonly terms: string
 
 const limit = {
   name: argument('<name>', 'the id of the limit', text),
-  requestsPerSecond: option('--rate <n>', 'tokens per second, to define it if this node lacks it', numberFrom(0)),
-  burst: option('--burst <n>', 'how many may be taken at once', wholeFrom(1)),
-  total: option('--total <n>', 'how many may be taken in each period', wholeFrom(1)),
+  requestsPerSecond: option('--rate <n>', 'tokens per second; this defines the limit if the node does not have it yet', numberFrom(0)),
+  burst: option('--burst <n>', 'how many tokens may be taken at once', wholeFrom(1)),
+  total: option('--total <n>', 'how many tokens may be taken in each period', wholeFrom(1)),
   per: option('--per <period>', 'hour, day (default) or month', oneOf('hour', 'day', 'month')),
 };
 type Asked = Input<typeof limit>;
@@ -66,16 +71,17 @@ export const rateLimits: readonly Operation[] = [
   operation({
     name: 'limits acquire',
     access: {
+      help: '`use` on `rateLimits` for `name`, or `manage` if the request defines the limit',
       needs: (asked) => [{ verb: defines(asked) ? 'manage' : 'use', resource: 'rateLimits', name: asked.name }],
     },
     reply: replies.nothing,
     summary: 'wait for tokens of a rate limit',
     input: {
       ...limit,
-      tokens: option('--tokens <n>', 'how many (default 1)', wholeFrom(1)),
-      key: option('--key <text>', 'each key has the whole limit', text),
+      tokens: option('--tokens <n>', 'how many tokens to take (default 1)', wholeFrom(1)),
+      key: option('--key <text>', 'apply the limit separately to this key, such as a user id', text),
       timeoutMs: timeout('5000'),
-      wait: option('--no-wait', 'with false, only if they are available now', flag),
+      wait: option('--no-wait', 'do not wait for tokens to become available', flag),
     },
     run: async (mesh, { tokens, key, timeoutMs, wait, ...asked }, { signal }) =>
       limiterOf(mesh, asked).acquire({ tokens, key, timeoutMs, wait, signal }),
@@ -84,8 +90,8 @@ export const rateLimits: readonly Operation[] = [
     name: 'limits pause',
     access: needs('manage', 'rateLimits', 'name'),
     reply: replies.nothing,
-    summary: 'hold back all users of a rate limit',
-    input: { ...limit, ms: argument('<ms>', 'for how long', wholeFrom(0)) },
+    summary: 'pause a rate limit for everyone who uses it',
+    input: { ...limit, ms: argument('<ms>', 'how long to pause, in milliseconds', wholeFrom(0)) },
     run: async (mesh, { ms, ...asked }) => limiterOf(mesh, asked).pause(ms),
   }),
 ];

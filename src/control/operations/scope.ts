@@ -5,7 +5,7 @@ import type { Fields, Input, Operation } from '../operation.ts';
 
 const scope = option(
   '--scope <scope>',
-  "'zone': act within the zone of the queried node (default: cluster)",
+  "act in the whole 'cluster' (default), or only in this node's 'zone'",
   oneOf('cluster', 'zone'),
 );
 

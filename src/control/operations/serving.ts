@@ -25,7 +25,7 @@ const needsOf = (offers: readonly Offer[]) => offers.map(({ type, name }) => nee
 const open = operation({
   name: 'serving open',
   summary: 'offer agents, workflows and task workers, and receive their invocations',
-  access: { needs: ({ offers }) => needsOf(offers) },
+  access: { help: '`serve` on the offered `agents` and `workflows`, and `work` on `tasks` for the offered queues', needs: ({ offers }) => needsOf(offers) },
   input: { offers: argument('<offers>', 'what this client serves', offerList) },
   reply: v.object({ session: v.optional(replies.text), messages: v.array(replies.value) }),
   isEndless: true,
@@ -61,9 +61,9 @@ const open = operation({
 const send = operation({
   name: 'serving send',
   summary: 'answer the invocations of an open session',
-  access: { needs: ({ session }) => [needOf(session.split('.')[0])] },
+  access: { help: 'the one that opened the session', needs: ({ session }) => [needOf(session.split('.')[0])] },
   input: {
-    session: argument('<session>', 'from the first item of serving/open, on this node', text),
+    session: argument('<session>', 'the session id from the first reply of serving/open on this node', text),
     messages: argument('<messages>', 'a list of messages', json),
   },
   reply: replies.nothing,

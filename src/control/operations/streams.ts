@@ -42,13 +42,13 @@ export const streams: readonly Operation[] = [
     access: needs('read', 'streams', 'name'),
     reply: replies.streamEntry,
     isReading: true,
-    summary: 'print the entries of a stream, each behind its offset',
+    summary: 'print the entries of a stream with their offsets',
     input: {
       name: streamName,
-      after: option('--after <offset>', 'begin behind this entry', text),
+      after: option('--after <offset>', 'start after this offset', text),
       from: option(
         '--from <where>',
-        "without --after: 'start' (default), 'oldest' with abandoned attempts, or 'now'",
+        "where to begin without --after: 'start' (default), 'oldest' to include abandoned attempts, or 'now'",
         oneOf('start', 'oldest', 'now'),
       ),
       follow: option('--follow', 'also wait for new entries, until the stream ends or Ctrl-C', flag),
@@ -82,6 +82,7 @@ export const streams: readonly Operation[] = [
   operation({
     name: 'streams append',
     access: {
+      help: '`write` on `streams` for `name`, or `manage` if `keepMs` or `keepBytes` is given',
       needs: ({ name, keepMs, keepBytes }) => [
         { verb: (keepMs ?? keepBytes) ? 'manage' : 'write', resource: 'streams', name },
       ],

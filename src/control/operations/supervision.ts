@@ -17,7 +17,7 @@ const statusOf = ({ agents }: Mesh, agent: string): AgentStatus | undefined =>
 /** Planning blocks the node's event loop, so the count is limited. */
 const maxPlanned = 1_000;
 
-const id = argument('<id>', 'the id of an agent that the mesh keeps running', text);
+const id = argument('<id>', 'the id of the agent', text);
 
 export const supervision: readonly Operation[] = [
   operation({
@@ -68,7 +68,7 @@ export const supervision: readonly Operation[] = [
     name: 'agents saved',
     access: 'administration',
     isReading: true,
-    summary: 'list the states that the validators keep: those of ended agents, and large ones',
+    summary: 'list the saved states that the validators store, such as large ones and those of ended agents',
     input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit },
     run: (mesh, { limit: most, ...options }, { signal }) =>
       collect(mesh.agents.saved({ ...options, signal }), { limit: most, values: [], narrowing: '--prefix' }),
@@ -97,7 +97,7 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents resume',
     access: 'administration',
-    summary: 'run agents without the saves of the stopped nodes that they wait for',
+    summary: 'start agents that are waiting for stopped nodes, without the state that those nodes saved',
     input: {},
     run: async (mesh) => ({ without: mesh.agents.resume() }),
     text: ({ without }) =>
@@ -125,8 +125,8 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'rebalance',
     access: 'administration',
-    summary: 'suggest or apply moves of agents',
-    input: { apply: option('--apply', 'move them, a tenth of all agents at a time', flag) },
+    summary: 'spread agents more evenly over the nodes, or show the plan',
+    input: { apply: option('--apply', 'move the agents, a tenth at a time, instead of only showing the plan', flag) },
     async run(mesh, { apply = false }, { signal }) {
       const { moves, stuck } = await mesh.agents.rebalance({ dryRun: !apply, signal });
       const waiting = mesh.agents.list().filter(({ state }) => state === 'waiting').length;

@@ -45,10 +45,10 @@ const timeoutMs = timeout();
 const handling = {
   priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
   after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
-  group: option('--group <name>', 'its tenant or model: groups take turns, and each has its limits', text),
+  group: option('--group <name>', "the task's group, such as a tenant; groups take turns, and each has its own limits", text),
   delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
   attempts: option('--attempts <n>', 'maximum number of attempts, including the first (default 5)', wholeFrom(1)),
-  backoffMs: option('--backoff <ms>', 'the pause after the first failure; it doubles (default 1000)', wholeFrom(0)),
+  backoffMs: option('--backoff <ms>', 'the delay before the first retry, which doubles each time (default 1000)', wholeFrom(0)),
 };
 
 const keyedInputs: Kind<readonly { readonly key: string; readonly input: Exclude<Value, undefined> }[]> = {
@@ -116,6 +116,10 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks list',
+    help: `
+Values above 32 KiB are shown only by their size. Use 'tasks get' to read one.
+
+You can leave out the word 'list', unless the queue is named like a command.`,
     access: needs('manage', 'tasks', 'queue'),
     reply: replies.queuesOrTasks,
     isReading: true,
@@ -165,7 +169,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks add',
-    access: addingTask,
+    access: { ...addingTask, help: '`add` on `tasks` for `queue`, or `manage` if `group`, `priority`, `attempts` or `backoffMs` is given' },
     reply: replies.text,
     repeatable: (task, id) => (task.replace ? undefined : { key: id, ...task }),
     summary: 'add a task, and print its key',
@@ -257,6 +261,9 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks answer',
+    help: `
+'quorate tasks questions' prints this command for each open question. It
+includes the id, so a late answer never reaches the next question.`,
     access: onTasks('approve', 'key'),
     reply: replies.nothing,
     summary: 'answer the question of a task that waits for a human',
@@ -264,7 +271,7 @@ export const tasks: readonly Operation[] = [
       queue,
       key,
       answer: argument('<answer>', 'JSON, or plain text', json),
-      question: option('--question <id>', "the id of the question; without it, only a task's first is answered", text),
+      question: option('--question <id>', "the id of the question; required unless it is the task's first question", text),
       timeoutMs,
     },
     async run(mesh, { queue: name, key: wanted, answer, question, ...options }, { signal, scope }) {

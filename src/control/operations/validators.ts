@@ -76,7 +76,7 @@ export const validators: readonly Operation[] = [
     name: 'validators list',
     access: 'administration',
     isReading: true,
-    summary: 'show the group, and the view, sequence and lag of each validator',
+    summary: 'list the validators, and show how far each one is behind',
     isDefault: true,
     input: { timeoutMs: timeout('1000') },
     run: (mesh, options, { signal }) => askValidators(mesh, { ...options, signal }),

@@ -63,7 +63,7 @@ export const variables: readonly Operation[] = [
     access: listed('variables', 'name'),
     reply: replies.list(replies.variable),
     isReading: true,
-    summary: 'list every variable that a live node announces, with its value',
+    summary: 'list the variables of all running nodes, with their values',
     isDefault: true,
     input: {},
     run: (mesh, _, { signal }) => list(mesh, signal),
@@ -112,9 +112,14 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables set',
+    help: `
+This and 'variables coordinate' also work through a node that does not define
+the variable. That node then contributes until it stops, or until you run
+'variables withdraw'. A variable whose definition includes code, such as a
+composite, needs a node that defines it.`,
     access: needs('write', 'variables', 'name'),
     reply: replies.variableWrite,
-    summary: 'contribute a value, or change a strong variable; exit code 6 if agents have not acknowledged',
+    summary: "set this node's contribution to a variable, or the value of a strong variable; exit code 6 if agents have not acknowledged",
     input: {
       name,
       value: argument('<value>', 'JSON, or plain text', valueOrWord),

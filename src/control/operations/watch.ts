@@ -20,7 +20,7 @@ export const watch = operation({
   name: 'watch',
   access: 'administration',
   isReading: true,
-  summary: 'print what changes in the mesh',
+  summary: 'print changes to members and agents as they happen',
   input: {
     criteria: argument('[terms...]', 'only agents that match, e.g. capabilities=summarise', criteria),
     members: option('--members', 'only members', flag),

@@ -45,7 +45,10 @@ function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Opera
 export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows list',
-    access: listingRuns,
+    help: `
+A durable call that is shown as 'queued' counts as 'waiting' for --state and
+--json.`,
+    access: { ...listingRuns, help: "`read` on `workflows` for the client's own runs, on `agents` for the calls of `agent`, or on all `runs`" },
     reply: replies.list(replies.run),
     isReading: true,
     summary: 'list the runs, newest first, and what they wait for',
@@ -90,6 +93,9 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows show',
+    help: `
+Values above 32 KiB are shown only by their size. To read one, use 'workflows
+input', 'workflows result' or 'workflows steps --step'.`,
     access: onRun('manage'),
     reply: replies.runWithHistory,
     isReading: true,
@@ -191,12 +197,12 @@ export const workflows: readonly Operation[] = [
     text: describeStarted,
     outcome: ({ workflow, defined = [workflow] }) => (defined.includes(workflow) ? undefined : 'noMatch'),
   }),
-  runCommand('pause', 'keep a run from starting further steps'),
+  runCommand('pause', 'pause a run before its next step'),
   runCommand('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows rerun',
-    access: rerunning,
+    access: { ...rerunning, help: '`manage` on `runs` for `id`, and `start` for `as` if that is given' },
     reply: replies.run,
     summary: 'start a new run that reuses the early steps of one that has ended or is stuck',
     input: {
@@ -263,14 +269,18 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows approve',
+    help: `
+'quorate workflows show' prints this command for each open question. It
+includes the id, so a late answer never reaches the next question:
+  quorate workflows approve release-2 q7-3fa9c1d2e4b0`,
     access: { ...onRun('approve'), confine: (input, { subject }) => ({ ...input, by: subject }) },
     reply: replies.run,
-    summary: 'approve or reject a request of a run',
+    summary: "answer a run's request for approval",
     input: {
       id,
       name: argument(
         '<question>',
-        "the id of the question, from 'workflows show'; a name answers only its first",
+        "the id of the question, from 'workflows show'; its name works only the first time that it is asked",
         text,
       ),
       reject: option('--reject', 'reject instead of approving', flag),

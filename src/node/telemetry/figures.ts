@@ -1,5 +1,5 @@
 /**
- * The metrics that a node exports: one table for OpenTelemetry, Prometheus and `docs/telemetry.md`.
+ * The metrics that a node exports: one table for OpenTelemetry, Prometheus and docs/reference/metrics.md.
  * Names follow the OpenTelemetry semantic conventions where one exists, and otherwise begin with `quorate`.
  */
 import type { NodeHealth } from '../../base/reporting/finding.ts';
@@ -77,16 +77,32 @@ const ofArchive = ({ coordination }: Now, of: (archive: ArchiveHealth) => number
     return value === undefined ? [] : [[value, { 'quorate.scope': scope }] as const];
   });
 
+/**
+ * A node reports these metrics to your OpenTelemetry SDK, or serves them to Prometheus with
+ * `quorate up --metrics 9464`. For the setup and the first alerts, see docs/operations/monitoring.md.
+ *
+ * Prometheus gets the same names from `/metrics` and over OTLP, but the SDK's own `PrometheusExporter` leaves out the
+ * unit. `/metrics` also has the CPU time and memory of the process (`process_…`), and libp2p's metrics (`libp2p_…`).
+ *
+ * Counters and gauges have the label `quorate.node`, which names the node that measured them. Durations have the labels
+ * of OpenTelemetry's conventions: `rpc.method`, `messaging.destination.name`, and `error.type` after a failure.
+ *
+ * A gauge can lose its value, for example when a peer disconnects or the node stops. `/metrics` then leaves the series
+ * out. The OpenTelemetry SDK repeats the last value instead, unless its reader uses delta temporality for gauges.
+ * `quorate.ready` and `quorate.findings` drop to 0 there, so they are safe to alert on.
+ */
 export const figures: readonly Figure[] = [
+  // Durations
   histogram('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
-  histogram('rpc.server.call.duration', 'How long the agents of this node took for calls'),
+  histogram('rpc.server.call.duration', 'How long the agents of this node took to handle calls'),
   histogram(
     'quorate.command.duration',
     'How long the validators took to answer commands: locks, votes, tasks and the like',
   ),
-  histogram('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
-  histogram('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
+  histogram('messaging.process.duration', 'How long workers of this node took to process tasks, by queue'),
+  histogram('quorate.step.duration', 'How long each attempt of a workflow step took on this node'),
 
+  // Health and network
   endingAtZero(
     gauge('quorate.ready', '{node}', '1 while this node is ready for work, else 0', ({ health }) =>
       Number(health.ready),
@@ -118,10 +134,11 @@ export const figures: readonly Figure[] = [
     Object.entries(refused).map(([reason, count]): Reading => [count, { 'quorate.reason': reason }]),
   ),
   gauge('quorate.event_loop.lag', 's', 'How late timers of this process fire', ({ lag }) => lag.eventLoopMs / 1_000),
-  gauge('quorate.feeds.behind', '{node}', 'Neighbours whose feeds differ from those of this node', ({ lag }) => {
+  gauge('quorate.feeds.behind', '{node}', 'Connected nodes that are out of sync with this node', ({ lag }) => {
     return lag.feedsBehind;
   }),
 
+  // Agents and calls
   gauge('quorate.agents', '{agent}', 'Agents that run on this node', ({ agents }) => agents.here),
   gauge('quorate.mesh.agents', '{agent}', 'Agents of all nodes that this one knows', ({ agents }) => agents.total),
   gauge('quorate.calls.pending', '{call}', 'Calls to other nodes without an answer yet', ({ calls }) => calls.pending),
@@ -136,10 +153,11 @@ export const figures: readonly Figure[] = [
     return calls.refused;
   }),
 
-  gauge('quorate.validators', '{node}', 'Nodes that decide for the mesh', ({ coordination }) => {
+  // Validators
+  gauge('quorate.validators', '{node}', 'Validators of the mesh', ({ coordination }) => {
     return coordination.validators.length;
   }),
-  gauge('quorate.validators.present', '{node}', 'Validators that are present', ({ coordination }) => {
+  gauge('quorate.validators.present', '{node}', 'Validators that are reachable', ({ coordination }) => {
     return coordination.present.length;
   }),
   gauge(
@@ -154,22 +172,24 @@ export const figures: readonly Figure[] = [
   gauge('quorate.commands.pending', '{command}', 'Commands of this node that the validators have not answered', (s) => {
     return s.coordination.pending;
   }),
-  counter('quorate.validator.batches', '{batch}', 'Batches of commands that the validator here has run', (status) => {
+  counter('quorate.validator.batches', '{batch}', 'Batches of commands that this validator has run', (status) => {
     return status.coordination.replica?.executed;
   }),
   counter('quorate.validator.view_changes', '{change}', 'How often the validators changed their primary', (status) => {
     return status.coordination.replica?.view;
   }),
-  gauge('quorate.validator.log', 'By', 'Size of the log of the validator here', ({ coordination }) => {
+  gauge('quorate.validator.log', 'By', 'Size of the validator log on this node', ({ coordination }) => {
     return coordination.replica?.logBytes;
   }),
+
+  // Storage and archive
   gauge('quorate.storage.used', 'By', 'What the validators store; new work is refused from 90 % of the quota', (now) =>
     ofStorage(now, ({ usedBytes }) => usedBytes),
   ),
-  gauge('quorate.storage.quota', 'By', 'The quota of the validators', (now) =>
+  gauge('quorate.storage.quota', 'By', 'How much the mesh may store', (now) =>
     ofStorage(now, ({ quotaBytes }) => quotaBytes),
   ),
-  gauge('quorate.storage.level', '{level}', '0: ok, 1: nearly full, 2: full', (now) =>
+  gauge('quorate.storage.level', '{level}', 'State of the storage. 0: ok, 1: nearly full, 2: full', (now) =>
     ofStorage(now, ({ level }) => ['ok', 'warning', 'full'].indexOf(level)),
   ),
   gauge(
@@ -196,7 +216,8 @@ export const figures: readonly Figure[] = [
     ofArchive(now, ({ validators }) => validators.filter(({ location, failure }) => location && !failure).length),
   ),
 
-  gauge('quorate.variable.contributions', '{node}', 'Nodes whose value of a variable counts', ({ variables }) =>
+  // Variables, breakers, rate limits and monitors
+  gauge('quorate.variable.contributions', '{node}', 'Nodes that contribute to each variable', ({ variables }) =>
     variables.map(({ name, contributions }): Reading => [contributions, { 'quorate.variable': name }]),
   ),
   gauge('quorate.breaker.agents', '{agent}', 'Agents by the state of each circuit breaker', ({ infrastructure }) =>
@@ -218,7 +239,7 @@ export const figures: readonly Figure[] = [
       value === undefined ? [] : [[value, { 'quorate.monitor': id }]],
     ),
   ),
-  gauge('quorate.monitor.level', '{level}', '0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
+  gauge('quorate.monitor.level', '{level}', 'State of each monitor. 0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
     infrastructure.monitors.map(
       ({ id, level }): Reading => [['ok', 'warning', 'critical'].indexOf(level), { 'quorate.monitor': id }],
     ),

@@ -1,4 +1,4 @@
-/** What Prometheus gets from `/metrics`, and from an application's SDK, is what docs/telemetry.md says. */
+/** What Prometheus gets from `/metrics`, and from an application's SDK, is what the docs say. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as api from '@opentelemetry/api';
@@ -78,10 +78,12 @@ it('has the same names on both routes, and the documented alerts use them', asyn
   expect(ours((await scraped.read()).match(/(?<=^# TYPE )\w+/gm) ?? [])).toEqual(names);
   expect(names).toEqual(expect.arrayContaining(['quorate_monitor_value', 'quorate_monitor_level']));
 
-  const page = readFileSync(join(import.meta.dirname, '../../../docs/telemetry.md'), 'utf8');
-  const documented = (page.match(/\b(quorate|rpc)_\w+/g) ?? []).map((name) => name.replace(/_count$/, ''));
+  const namesIn = (page: string): string[] =>
+    readFileSync(join(import.meta.dirname, '../../../docs', page), 'utf8').match(/\b(quorate|rpc)_\w+/g) ?? [];
+  expect(namesIn('reference/metrics.md')).toEqual(expect.arrayContaining(names));
+  const documented = namesIn('operations/monitoring.md').map((name) => name.replace(/_count$/, ''));
   expect(documented).toContain('quorate_ready');
-  expect(names).toEqual(expect.arrayContaining(documented));
+  expect(namesIn('reference/metrics.md')).toEqual(expect.arrayContaining(documented));
 });
 
 it.each([

@@ -1,0 +1,70 @@
+/** What `quorate help` explains besides commands: topics and error codes. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Help } from 'commander';
+import { exitCodes, exitMeanings } from './exit-codes.ts';
+
+const list = (items: readonly string[]): string => items.map((item) => `- ${item}`).join('\n');
+
+/** Paragraphs of Markdown, which docs/reference also shows. */
+export const topics = {
+  input: [
+    'A value, such as a message or the input of a task, is JSON or plain text. `[bug] Fix login`, `{name} is missing` and `"Login" fails` are plain text. Anything else that starts with `{`, `[` or `"` must be valid JSON. To send such text, or a single dash, write it as a JSON string: `\'"[WIP]"\'`.',
+    'Write bytes, dates, bigints and maps as `--json` prints them, for example `{"$date": "2026-01-31T12:00:00Z"}`. So you can pass the output of one command to another. Long integers keep all their digits.',
+    'A dash (`-`) reads standard input. It works in place of a value, of criteria or task keys (one on each line), and of a file such as a backup, certificate, token or network key. `--load`, `--encryption-key-file` and `quorate repo` need real files. A value can have up to 64 MiB, and plain text keeps its final line break.',
+    'Standard input and files may be UTF-8 or UTF-16, and CRLF becomes LF. Other encodings are refused. A byte order mark is optional, except for UTF-16 plain text in a script such as Chinese that has no line break.',
+  ],
+  'exit-codes': [
+    'With `--json`, every command prints one JSON value per line. Errors then go to stderr as `{"error": {code, message, data}}`, with what your own code threw in `error.cause`. These are the exit codes:',
+    list(Object.entries(exitCodes).map(([name, code]) => `**${code}**: ${exitMeanings[name as keyof typeof exitCodes]}`)),
+    '`quorate lock` and `quorate claim` otherwise exit with the code of the command that they run, or with 128 + n after signal n. They exit with 126 if it cannot be run, and with 127 if it is not found.',
+  ],
+  environment: [
+    'Every node reads these variables. An option or a flag takes precedence.',
+    list([
+      '`QUORATE_STATE_DIR`: Where the nodes of this user find each other, and keep their data unless they have a `dataDir`. The default is `quorate` in `$XDG_STATE_HOME`, `~/.local/state` or `%LOCALAPPDATA%`. If it is empty, nodes do not find each other, and store nothing without a `dataDir`.',
+      '`QUORATE_ARCHIVE`: The bucket (`s3://bucket/prefix`) or folder for continuous backups.',
+      '`QUORATE_ENCRYPTION_KEY`: The key that encrypts the data directory and the archive. To change the key, give the new one, a comma, and the old one. An empty value is an error.',
+      '`QUORATE_ENCRYPTION_KEY_FILE`: A file with these keys, one on each line. Set only one of the two variables.',
+      '`QUORATE_RUNTIME_DIR`: The directory of the control sockets, through which commands and Python reach the nodes of this user. The default is `$XDG_RUNTIME_DIR/quorate`, `/run/user/UID/quorate` or `/tmp/quorate-UID`. `TMPDIR` is used only if none of these works. A node moves its socket when a login or logout changes the default. Windows uses named pipes, found through `%LOCALAPPDATA%\\quorate-run`.',
+    ]),
+    'Only the command line reads these:',
+    list([
+      '`QUORATE_NETWORK_KEY`: The network key, in place of `--network-key-file`. In your own program, pass `networkKey` to `createMesh`.',
+      "`QUORATE_HTTP_TOKEN`: The HTTP API's own token for `quorate up --http`, of at least 16 characters.",
+      '`QUORATE_MCP_SECRET`: The bearer token for `quorate mcp --http` and `quorate up --mcp`. By default, a random one is printed.',
+    ]),
+    "Python's `connect` reads these:",
+    list([
+      '`QUORATE_URL`: The addresses of one or more nodes, separated by commas.',
+      "`QUORATE_TOKEN`: The client's access token.",
+    ]),
+    '`quorate lock` and `quorate claim` set two variables for the command that they run: `QUORATE_LOCK` names what is held, and `QUORATE_TOKEN` is its fencing token.',
+  ],
+} as const;
+
+/** The location of the page relative to the sources, and relative to the built package. */
+const errorPages = ['../..', '..'].map((root) => join(import.meta.dirname, root, 'docs/reference/errors.md'));
+
+/** The explanations are comments in the source, so they are read from the page that is generated from those. */
+function explanationOf(word: string): string | undefined {
+  const code = word.toUpperCase().replaceAll('-', '_');
+  const file = errorPages.find((path) => existsSync(path));
+  if (file === undefined) return undefined;
+  const sections = readFileSync(file, 'utf8').split(/^#+ /m);
+  return sections.find((section) => section.startsWith(`${code}\n`));
+}
+
+/** Returns the help on a topic or an error code, or undefined if `word` is neither. */
+export function helpOn(word: string, columns: number): string | undefined {
+  const markdown = Object.hasOwn(topics, word) ? topics[word as keyof typeof topics].join('\n\n') : explanationOf(word);
+  return markdown
+    ?.trim()
+    .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+    .replaceAll('**', '')
+    .replace(/.+/g, (line) => {
+      const wrapped = new Help().boxWrap(line, Math.min(columns, 80) - 2);
+      return line.startsWith('- ') ? wrapped.replaceAll('\n', '\n  ') : wrapped;
+    })
+    .concat('\n');
+}
