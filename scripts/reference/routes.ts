@@ -58,7 +58,7 @@ export function routes(): string[] {
   const link = ([name]: readonly [string, number]): string => `[${code(name)}](errors.md#${name.toLowerCase()})`;
   return [
     '# HTTP routes',
-    'Send the fields of a route as a JSON object with `POST`, or in the query with `GET`. A field with `?` is optional. A running node serves the same routes as an OpenAPI document at `/v1/openapi.json`. To get started, read docs/guide/http.md.',
+    'Send the fields of a route as a JSON object with `POST`, or in the query with `GET`. A field with `?` is optional. A running node serves the same routes as an OpenAPI document at `/v1/openapi.json`. To get started, read docs/guide/http.md. Streamed replies, idempotency keys and leases are described in docs/protocol/http.md.',
     "Each route names what a client's grant must allow. A grant on an agent or workflow also covers the client's runs of it, and without `manage` a client sees only its own tasks (docs/guide/clients.md).",
     contents([...groups.keys(), 'Administration', 'Reply types', 'Status codes']),
     ...[...groups].flatMap(([name, all]) => [`## ${name}`, ...all.flatMap(entry)]),

@@ -33,6 +33,9 @@ type Stripped<T> = T extends Whole
 /**
  * `T` with methods that cannot be called, as their type is `never`. It is still assignable to `T`. For plain data it is
  * `T` itself.
+ *
+ * It looks five levels deep. It cannot help in generic functions, or where you name the type yourself, as in `call<T>`
+ * or an agent's state. Name a type of plain data there.
  */
 export type Arrived<T> = HasMethods<T> extends true ? Stripped<T> & T : T;
 

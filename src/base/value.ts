@@ -1,4 +1,21 @@
-/** The values that can be sent or stored. Every message, reply and stored entry consists of these types. */
+/**
+ * The values that can be sent or stored. They are copied by the same rules within one process and between processes.
+ *
+ * @remarks
+ * Keys keep their order, and `__proto__` is an ordinary field. `-0`, `NaN` and strings with half an emoji arrive
+ * unchanged. A hole in an array becomes `undefined`, and a `Buffer` a `Uint8Array`. An `Error` arrives with its name,
+ * message, fields and causes. Symbol keys do not cross between processes, and names that begin with `quorate.` are
+ * reserved. Functions, symbols, `Set`, `Promise`, `URL`, `Headers`, other typed arrays and cycles fail with
+ * `UNSUPPORTED_VALUE`, which names the field.
+ *
+ * A class instance arrives without its methods and `#private` fields, and `toJSON` is not called. Its getters, except
+ * those that begin with `_`, arrive as fixed values. They count towards the size, and `JSON.stringify` and spreading
+ * leave them out. If a getter throws or cannot be sent, the receiver gets that error when it reads the getter.
+ *
+ * Inputs that differ only in the order of keys count as the same for a task's key, a run's id and a schedule, and the
+ * first stays stored. Proposals, votes, auctions and the values of leaders arrive with sorted keys. These, variables,
+ * metadata and the commands of state machines take no errors, half emojis or `__proto__`, and drop getters.
+ */
 export type Value =
   | undefined
   | null
@@ -13,7 +30,8 @@ export type Value =
   | { readonly [key: string]: Value };
 
 /**
- * Levels of nesting in a value. A deeper value is refused with `UNSUPPORTED_VALUE`.
+ * Levels of nesting in a value, of which saves, the outbox and schedules use a few. A deeper value is refused with
+ * `UNSUPPORTED_VALUE`.
  * @limit Values
  */
 export const maxDepth = 64;

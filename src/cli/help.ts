@@ -25,10 +25,10 @@ export const topics = {
       '`QUORATE_STATE_DIR`: Where the nodes of this user find each other, and keep their data unless they have a `dataDir`. The default is `quorate` in `$XDG_STATE_HOME`, `~/.local/state` or `%LOCALAPPDATA%`. If it is empty, nodes do not find each other, and store nothing without a `dataDir`.',
       '`QUORATE_ARCHIVE`: The bucket (`s3://bucket/prefix`) or folder for continuous backups.',
       '`QUORATE_ENCRYPTION_KEY`: The key that encrypts the data directory and the archive. To change the key, give the new one, a comma, and the old one. An empty value is an error.',
-      '`QUORATE_ENCRYPTION_KEY_FILE`: A file with these keys, one on each line. Set only one of the two variables.',
+      '`QUORATE_ENCRYPTION_KEY_FILE`: A file with these keys, one on each line. Lines that start with `#` are skipped. Set only one of the two variables.',
       '`QUORATE_RUNTIME_DIR`: The directory of the control sockets, through which commands and Python reach the nodes of this user. The default is `$XDG_RUNTIME_DIR/quorate`, `/run/user/UID/quorate` or `/tmp/quorate-UID`. `TMPDIR` is used only if none of these works. A node moves its socket when a login or logout changes the default. Windows uses named pipes, found through `%LOCALAPPDATA%\\quorate-run`.',
     ]),
-    'Only the command line reads these:',
+    'The command line reads these, but `createMesh` does not:',
     list([
       '`QUORATE_NETWORK_KEY`: The network key, in place of `--network-key-file`. In your own program, pass `networkKey` to `createMesh`.',
       "`QUORATE_HTTP_TOKEN`: The HTTP API's own token for `quorate up --http`, of at least 16 characters.",

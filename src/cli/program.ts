@@ -41,10 +41,10 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
 
 /** All commands, under the headings of the help. */
 const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
-  ['A node:', [init, up, keygen, backup, restore, recover, demo]],
+  ['Projects and nodes:', [init, up, keygen, backup, restore, recover, demo]],
   ...Object.entries(operationsByHeading).map(([heading, all]) => [heading, all.flatMap(commandsOf)] as const),
-  ['Agreement:', [verify]],
-  ['Its mesh:', [mcp, repo]],
+  ['Tasks, workflows and shared state:', [verify]],
+  ['The mesh and its agents:', [mcp, repo]],
 ];
 
 /** Returns the parent command of `name`: the program itself, or the group named by the first of two words. */
@@ -137,7 +137,7 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
     new Command('help')
       .argument('[command]')
       .description(`explain a command, an error code, or one of these topics: ${Object.keys(topics).join(', ')}`)
-      .helpGroup('A node:'),
+      .helpGroup('Projects and nodes:'),
   );
   finish(program.commands);
   // Bare names leave room for a whole sentence. The groups have already inherited the other setting.

@@ -40,8 +40,8 @@ import { workflows } from './operations/workflows.ts';
 
 /** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
-  'A node:': [status, doctor, drain, outbox],
-  'Its mesh:': [
+  'Projects and nodes:': [status, doctor, drain, outbox],
+  'The mesh and its agents:': [
     top,
     members,
     endMember,
@@ -59,7 +59,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...infrastructure,
     ...rateLimits,
   ],
-  'Agreement:': [
+  'Tasks, workflows and shared state:': [
     ...validators,
     ...tasks.map(scoped),
     ...locks,

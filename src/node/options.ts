@@ -22,6 +22,11 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * - `cluster`: A member of a mesh of one or more processes.
    * - `hybrid`: A member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
    *   coordinates its own zone (`scope: 'zone'`) locally. It joins the other members whenever they are reachable.
+   *
+   * In `hybrid` mode, everything in `mesh.coordination` takes `scope: 'zone'`, except claims and state machines. A
+   * strong id that begins with `zone/<zone>/` is decided in that zone. While the node is offline, `agents.team` waits
+   * for two minutes, and `agents.start` of a strong kind for one. In the other modes, the mesh's validators decide for
+   * every zone.
    * @defaultValue `'local'`
    */
   readonly mode?: 'local' | 'cluster' | 'hybrid';
@@ -32,12 +37,13 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   readonly mesh?: string;
   /**
    * The name of this node in errors, logs and commands: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. It is only for
-   * display and need not be unique.
+   * display and need not be unique. If two nodes have the same name, commands append the end of their ids.
    * @defaultValue the host name and a number, such as `laptop-2`. With a data directory, it is the same at each start
    */
   readonly name?: string;
   /**
-   * The location of this node, such as `eu-west-1a`. Its agents inherit it.
+   * The location of this node, such as `eu-west-1a`. Its agents inherit it. Calls by criteria prefer an agent on this
+   * node, then one in this zone, then the nearest. Zones do not change which nodes monitor each other.
    * @defaultValue `'default'`, or the host name in `hybrid` mode
    */
   readonly zone?: string;
@@ -46,6 +52,17 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * - `all`: Those of every node.
    * - `zone`: Only those of its own zone. It looks up the rest on demand, which lets a small device join a large mesh.
    *   This needs `mode: 'hybrid'`. See docs/operations/offline.md.
+   *
+   * A node with `zone` differs in these ways:
+   * - `lookup`, `query`, `resolve`, `count`, `tools` and `watch` see its zone, and the last 32 other nodes on which a
+   *   search found an agent. Barriers, votes and `affects` cover only these agents.
+   * - If no known agent matches, calls and `registry.find` search the whole mesh, with criteria of up to about 1,000
+   *   bytes. They fail with `NOT_DELIVERED` while no member with `all` is reachable, so run at least one such member,
+   *   and preferably three.
+   * - `mesh.agents` throws `NOT_PERMITTED`. So do `callAll` and `castAll` by criteria, unless you pass
+   *   `resolve: { scope: 'zone' }`.
+   * - Its first variable, breaker, limit or monitor without `scope: 'zone'` fetches that kind of state from all nodes.
+   * - It can take a minute to notice that an agent's id is already taken in another zone.
    * @defaultValue `'all'`
    */
   readonly replicate?: 'all' | 'zone';
@@ -69,7 +86,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * Backs the mesh up continuously to `s3://bucket/prefix` or a folder, and moves unused large values there. Give the
    * same archive to every node that may be a validator. It does not work in `local` mode or in a browser. See
-   * docs/operations/backups.md.
+   * docs/operations/backups.md. Two meshes may share one archive.
    * @defaultValue the value of `QUORATE_ARCHIVE`. Pass `false` to ignore that variable
    */
   readonly archive?:
@@ -96,6 +113,9 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * Encrypts the data directory and the archive. Create a key with `quorate keygen --encryption`, and give it to every
    * node that may be a validator. To change the key, pass a list with the new one first. It does not work in a browser.
+   *
+   * A key is 32 random bytes in base64 or hexadecimal, never a password. Nodes need the same key if they share an
+   * archive or a machine's validator.
    * @defaultValue the value of `QUORATE_ENCRYPTION_KEY`, or the file that `QUORATE_ENCRYPTION_KEY_FILE` names
    */
   readonly encryptionKey?: string | readonly string[] | undefined;
@@ -124,7 +144,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * set. One of them runs a validator, whose log persists after they all stop.
    *
    * If false, the node joins only through `bootstrap` and does not become a validator automatically. It stores nothing
-   * unless it has a `dataDir`.
+   * unless it has a `dataDir`. An empty `QUORATE_STATE_DIR` turns discovery off for every program.
    * @defaultValue `true`
    */
   readonly discover?: boolean;
@@ -134,7 +154,8 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly networkKey?: string;
   /**
-   * The ids of the nodes that may be members. Other nodes are rejected.
+   * The ids of the nodes that may be members. Other nodes are rejected. Give all nodes the same list, and also set
+   * `coordination.validators`.
    * @defaultValue any node that can connect
    */
   readonly allow?: readonly NodeId[];
@@ -279,7 +300,8 @@ export interface CoordinationOptions {
    */
   readonly f?: number;
   /**
-   * The id of the only group of validators to accept: 64 hex digits, which `quorate validators` prints.
+   * The id of the only group of validators to accept: 64 hex digits, which `quorate validators` prints. A node with
+   * this option never gives way to a second group, and stays ready.
    * @defaultValue the group that other members report
    */
   readonly group?: string;
@@ -332,6 +354,8 @@ export interface CoordinationOptions {
    * How many bytes of tasks, workflow runs, maps and saved states the mesh may keep; at least 1 MiB. Give the same
    * number to every node that may be a validator. Work that has already started may use up to 150 % of the quota, and
    * the files on disk can take twice that.
+   *
+   * Values that have moved to the archive count too. The default quota grows with them, but one that you set does not.
    * @defaultValue a third of the free disk space, adjusted as that changes. Without a disk, an eighth of the memory
    */
   readonly quotaBytes?: number;

@@ -60,8 +60,14 @@ const membership = v.object({
   removeAfterMs: v.optional(numberFrom(1_000, 86_400_000), 30_000),
   joinTimeoutMs: v.optional(numberFrom(0, 86_400_000)),
 });
+/**
+ * Agents on one node (`registry.maxAgentsPerNode`). One more is refused with `LIMIT_EXCEEDED`. Durable agents count
+ * only while they are awake, and fall asleep early from 90 % of the limit.
+ * @limit Agents
+ */
+const defaultMaxAgents = 10_000;
 const registry = v.object({
-  maxAgentsPerNode: v.optional(wholeFrom(1, 1_000_000), 10_000),
+  maxAgentsPerNode: v.optional(wholeFrom(1, 1_000_000), defaultMaxAgents),
   maxNodes: v.optional(wholeFrom(1, 100_000), 1_024),
 });
 const nodeId = v.custom<NodeId>(isNodeId, 'must be a node id (12D3KooW…)');

@@ -1,6 +1,13 @@
 /** The result of one health check of a node, with advice if there is a problem. */
 export interface Finding {
-  /** The name of the check, such as `disk` or `agreement`. `mesh.health()` has at most one finding per check. */
+  /**
+   * The name of the check, such as `disk` or `agreement`. `mesh.health()` has at most one finding per check.
+   *
+   * @remarks
+   * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
+   * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
+   * `damage` (found in the last day), `archive` and `upgrade`. Those of a hybrid node's zone begin with `zone`.
+   */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';
   readonly found: string;
@@ -16,9 +23,25 @@ export interface Finding {
 export interface NodeHealth {
   /** False once the node has stopped. The process must then be restarted. */
   readonly alive: boolean;
-  /** True if the node can perform all its functions. */
+  /**
+   * True if the node can do all its work.
+   *
+   * @remarks
+   * A node is not ready while:
+   * - it knows no validators. With `discover: false`, this counts only once it has needed them;
+   * - too few validators are present for a quorum, they do not answer, or the mesh has two groups of them;
+   * - its own validator is far behind or copies the state, or it is about to become one and has no state yet;
+   * - its agents wait for the nodes that stopped last;
+   * - its event loop is blocked most of the time, or it cannot write to its data directory;
+   * - it reaches no bootstrap address and cannot decide alone. A hybrid node needs only its zone's validators;
+   * - it was drained, or is stopping.
+   */
   readonly ready: boolean;
-  /** The current problems, most severe first. */
+  /**
+   * The current problems, most severe first. A problem is reported once it has lasted 3 s, or at once if it concerns
+   * the quota, and is cleared 5 s after its end. A failing part of the node is retried after 0.1 s, and then at growing
+   * intervals of up to a minute.
+   */
   readonly findings: readonly Finding[];
 }
 

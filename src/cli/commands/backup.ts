@@ -14,6 +14,7 @@ import { type Loaded, load } from '../load.ts';
 
 export const backup = command({
   name: 'backup',
+  help: '\nOnly the backup of a validator can bring back the whole mesh.',
   summary: "back up a node's data to a file",
   input: {
     file: argument('<file>', 'the file to create; it will contain the private key of the node', text),

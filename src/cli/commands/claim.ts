@@ -24,7 +24,9 @@ export const claim = command({
   hint: "put '--' before the command that is to run",
   input: { ...operation.input, killAfterMs },
   usage: '[options] <paths...> -- command args…\n       quorate claims [path]',
-  help: heldHelp,
+  help: `${heldHelp}
+
+In a git checkout, a claim of up to ${maxPatterns / 2} paths also keeps coding agents away.`,
   /** Restores the `--` between the paths and the command, which Commander removes. */
   arrange(typed, line) {
     const words = [typed['paths']].flat() as string[];

@@ -45,6 +45,11 @@ const wrong = (message: string): QuorateError => new QuorateError('INVALID_ARGUM
 
 export const restore = command({
   name: 'restore',
+  help: `
+To bring back a whole mesh from a file, use 'quorate recover --backup'.
+
+A restore exits with 0 even if some data was lost, so scripts should read
+'losses' from --json. --list exits with 1 if a group cannot be restored.`,
   summary: 'restore from a backup or an archive',
   input,
   isOffline: true,

@@ -19,7 +19,9 @@ export const top = command({
   name: 'top',
   summary: operation.summary,
   input: {},
-  help: '\nIf the output is a file or a pipe, it prints one snapshot and exits.\n',
+  help: `
+If the output is a file or a pipe, it runs the checks of 'quorate doctor',
+prints one snapshot and exits.`,
   async run(_, { terminal, interrupted, json, node }) {
     const { client } = await chooseNode(node);
     const over = new AbortController();

@@ -24,6 +24,12 @@ const slowStartMs = 1_000;
 export const up = command({
   name: 'up',
   help: `
+--health and --metrics listen on loopback unless you name a host. Both serve
+/livez and /readyz, and /readyz?verbose says why a node is not ready. It is not
+ready until the modules of --load have finished. Address these ports by IP
+address, 'localhost' or the host in the flag. Clients other than browsers and
+Node's fetch can also use a private network name.
+
 If you pipe the output into a program that exits, the node leaves the mesh and
 exits with 1.
 
