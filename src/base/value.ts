@@ -8,6 +8,8 @@
  * reserved. Functions, symbols, `Set`, `Promise`, `URL`, `Headers`, other typed arrays and cycles fail with
  * `UNSUPPORTED_VALUE`, which names the field.
  *
+ * Encoding and decoding a value blocks the event loop, as `JSON.stringify` does. Hashing and sending it does not.
+ *
  * A class instance arrives without its methods and `#private` fields, and `toJSON` is not called. Its getters, except
  * those that begin with `_`, arrive as fixed values. They count towards the size, and `JSON.stringify` and spreading
  * leave them out. If a getter throws or cannot be sent, the receiver gets that error when it reads the getter.

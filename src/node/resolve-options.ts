@@ -66,9 +66,15 @@ const membership = v.object({
  * @limit Agents
  */
 const defaultMaxAgents = 10_000;
+/**
+ * Nodes that run at a time (`registry.maxNodes`). Beyond that, new nodes see only a part of the mesh, and all nodes log
+ * a warning.
+ * @limit Nodes
+ */
+const defaultMaxNodes = 1_024;
 const registry = v.object({
   maxAgentsPerNode: v.optional(wholeFrom(1, 1_000_000), defaultMaxAgents),
-  maxNodes: v.optional(wholeFrom(1, 100_000), 1_024),
+  maxNodes: v.optional(wholeFrom(1, 100_000), defaultMaxNodes),
 });
 const nodeId = v.custom<NodeId>(isNodeId, 'must be a node id (12D3KooW…)');
 const validators = v.optional(
