@@ -49,7 +49,11 @@ const quick: readonly Check[] = [
     command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
   },
   { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
-  { name: 'reference', what: 'docs/reference matches the source', command: ['node', 'scripts/reference.ts', '--check'] },
+  {
+    name: 'reference',
+    what: 'docs/reference matches the source',
+    command: ['node', 'scripts/reference.ts', '--check'],
+  },
   { name: 'python', what: 'ruff, mypy and pytest', command: ['node', 'scripts/check-python.ts'], usesBuild: true },
   {
     name: 'tests',

@@ -10,8 +10,9 @@ const nameOf = (command: Command): string => `${command.parent ? `${nameOf(comma
 
 /** Marks quoted words, flags, addresses and variables as code. */
 const marked = (text: string): string =>
-  text.replace(/(?<!\w)'([^']+)'(?!\w)|\{.*\}|--[a-z][a-z-]*|QUORATE_\w+|\w+:\/\/[\w./]*\w|[\w-]*<[^>]+>/g, (all, quoted) =>
-    code(quoted ?? all),
+  text.replace(
+    /(?<!\w)'([^']+)'(?!\w)|\{.*\}|--[a-z][a-z-]*|QUORATE_\w+|\w+:\/\/[\w./]*\w|[\w-]*<[^>]+>/g,
+    (all, quoted) => code(quoted ?? all),
   );
 
 const item = (term: string, help: string): string => `${code(term)}: ${sentence(marked(help))}`;
@@ -24,7 +25,9 @@ function notesOf(command: Command): string[] {
   command.configureOutput({ writeOut: (text) => printed.push(text) }).outputHelp();
   const [notes = ''] = printed.slice(1).join('').split(exitCodesHelp);
   return (notes.match(/(^ {2}.*\n)+|(^\S.*\n)+/gm) ?? []).map((lines) =>
-    lines.startsWith(' ') ? fence('sh', lines.replace(/^ {2}/gm, '').trim()) : marked(lines.trim().replaceAll('\n', ' ')),
+    lines.startsWith(' ')
+      ? fence('text', lines.replace(/^ {2}/gm, '').trim())
+      : marked(lines.trim().replaceAll('\n', ' ')),
   );
 }
 
@@ -51,7 +54,15 @@ export function commands(): string[] {
   return [
     '# Commands',
     'In a project that has the package installed, type `npx --no -- quorate` for `quorate`. `--no` keeps npx from downloading an unrelated package of that name. In a clone, type `npm run -s quorate --`.',
-    list(groups.map(([heading, all]) => `**${heading}** ${contents(all.map((one) => one.name()), 'quorate ')}`)),
+    list(
+      groups.map(
+        ([heading, all]) =>
+          `**${heading}** ${contents(
+            all.map((one) => one.name()),
+            'quorate ',
+          )}`,
+      ),
+    ),
     'Most commands talk to a node that is running on this machine: `quorate up`, or your own program if it calls `serveControl(mesh)` from `quorate/admin`. If that node is too old for a command or flag, the command fails and changes nothing. These commands share two flags:',
     list(status?.options.filter(isShared).map(flag) ?? []),
     '## Input',

@@ -11,7 +11,21 @@ import { ts } from '../docs/typescript.ts';
 import { contents, list, number } from './markdown.ts';
 import { commentOf, declared, fail, findAll, parse, read, root } from './source.ts';
 
-const groups = ['Values', 'Agents', 'Calls', 'Tasks', 'Workflows', 'Schedules', 'Streams', 'Documents', 'Coordination', 'Settings', 'Clients and HTTP', 'Nodes', 'Storage'];
+const groups = [
+  'Values',
+  'Agents',
+  'Calls',
+  'Tasks',
+  'Workflows',
+  'Schedules',
+  'Streams',
+  'Documents',
+  'Coordination',
+  'Settings',
+  'Clients and HTTP',
+  'Nodes',
+  'Storage',
+];
 
 const operators: Readonly<Record<string, (a: number, b: number) => number>> = {
   '+': (a, b) => a + b,
@@ -68,6 +82,9 @@ export async function limits(): Promise<string[]> {
     '# Limits',
     'Sizes count a value as it is encoded, which is a few bytes more than its text. You can change only the limits that name an option. The number of stored tasks, runs, map entries and agent states is limited only by the quota (docs/operations/storage.md).',
     contents(groups),
-    ...groups.flatMap((name) => [`## ${name}`, list(all.filter(({ group }) => group === name).map(({ line }) => line))]),
+    ...groups.flatMap((name) => [
+      `## ${name}`,
+      list(all.filter(({ group }) => group === name).map(({ line }) => line)),
+    ]),
   ];
 }

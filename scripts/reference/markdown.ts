@@ -6,9 +6,9 @@ export const fence = (language: string, text: string): string => `\`\`\`${langua
 export const list = (items: readonly string[]): string => items.map((item) => `- ${item}`).join('\n');
 export const number = (value: number): string => value.toLocaleString('en-US');
 
-/** Turns a phrase of the help into a sentence. A first word that is one of several literal choices keeps its case. */
+/** Turns a phrase of the help into a sentence. A first word that is a default value keeps its case. */
 export const sentence = (text: string): string =>
-  text.replace(/^[a-z](?![\w-]*(:|,| \(default))/, (first) => first.toUpperCase()).replace(/(?<![.…])$/, '.');
+  text.replace(/^[a-z](?![\w-]* \(default)/, (first) => first.toUpperCase()).replace(/(?<![.…])$/, '.');
 
 /** Returns a line of links to headings of the same page. */
 export const contents = (headings: readonly string[], prefix = ''): string =>

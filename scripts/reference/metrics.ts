@@ -10,7 +10,9 @@ const suffixes: Readonly<Record<string, string>> = { s: '_seconds', By: '_bytes'
 function labelsIn(node: ts.Node | undefined): string[] {
   if (node === undefined) return [];
   const own = findAll(node, ts.isPropertyAssignment).flatMap(({ name }) => (ts.isStringLiteral(name) ? name.text : []));
-  const called = findAll(node, ts.isCallExpression).map((call) => declared(node.getSourceFile(), call.expression.getText()));
+  const called = findAll(node, ts.isCallExpression).map((call) =>
+    declared(node.getSourceFile(), call.expression.getText()),
+  );
   return [...own, ...called.flatMap(labelsIn)];
 }
 
@@ -21,7 +23,8 @@ function entry({ name, kind, unit, description }: Figure, node: ts.Node): string
     `### ${name}`,
     sentence(description),
     list([
-      `**Type:** ${kind}, in ${code(unit)}`,
+      `**Type:** ${kind}`,
+      `**Unit:** ${suffixes[unit]?.slice(1) ?? code(unit)}`,
       `**Prometheus:** ${code(name.replaceAll('.', '_') + (suffixes[unit] ?? '') + (suffixes[kind] ?? ''))}`,
       ...(labels.length === 0 ? [] : [`**Labels:** ${labels.map(code).join(', ')}`]),
     ]),

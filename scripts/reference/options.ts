@@ -1,5 +1,6 @@
 /** The options of `createMesh`: texts from their types, and defaults and ranges from the code that resolves them. */
 import { toJsonSchema } from '@valibot/to-json-schema';
+import { byteSize } from '../../src/base/reporting/byte-size.ts';
 import { topics } from '../../src/cli/help.ts';
 import { ofClusters, resolveOptions, schema } from '../../src/node/resolve-options.ts';
 import { ts } from '../docs/typescript.ts';
@@ -13,7 +14,12 @@ const defaults = { ...resolveOptions({}), archive: { ...archive, url: undefined 
 
 const at = (value: unknown, path: readonly string[]): unknown => path.reduce((part, key) => Object(part)[key], value);
 const schemaAt = (path: readonly string[]): typeof accepted =>
-  Object(at(accepted, path.flatMap((name) => ['properties', name])));
+  Object(
+    at(
+      accepted,
+      path.flatMap((name) => ['properties', name]),
+    ),
+  );
 
 /** Returns the options within a type, if it is a group of them. */
 function membersOf(type: ts.Node | undefined): readonly ts.PropertySignature[] {
@@ -26,7 +32,9 @@ function membersOf(type: ts.Node | undefined): readonly ts.PropertySignature[] {
 
 function typeOf(type: ts.TypeNode): string {
   if (ts.isUnionTypeNode(type)) return type.types.map(typeOf).join(' | ').replace(' | undefined', '');
-  return membersOf(type).length > 0 || ts.isMappedTypeNode(type) ? 'object' : type.getText().replaceAll('readonly ', '');
+  return membersOf(type).length > 0 || ts.isMappedTypeNode(type)
+    ? 'object'
+    : type.getText().replaceAll('readonly ', '');
 }
 
 /** Editors show only `@defaultValue`, so it must begin with the value that the resolver gives, if there is one. */
@@ -48,7 +56,8 @@ function entries(type: ts.Node | undefined, path: readonly string[]): string[] {
 function entry(option: ts.PropertySignature, path: readonly string[]): string[] {
   const { text, tags } = commentOf(option);
   const { minimum, maximum, maxItems } = schemaAt(path);
-  const range = minimum === undefined || maximum === undefined ? '' : `, from ${number(minimum)} to ${number(maximum)}`;
+  const show = path.join().endsWith('Bytes') ? byteSize : number;
+  const range = minimum === undefined || maximum === undefined ? '' : `, from ${show(minimum)} to ${show(maximum)}`;
   const facts = {
     Type: option.type && `${code(typeOf(option.type))}${range}${maxItems ? `, at most ${maxItems} entries` : ''}`,
     Default: defaultOf(option, path),

@@ -139,8 +139,10 @@ class Section:
             yield f"### {title}"
             if isinstance(node, ast.ClassDef):
                 yield from self.members(node)
+            elif isinstance(node, FUNCTIONS):
+                yield from self.function(node, title)
             else:
-                yield from self.function(node, title) if isinstance(node, FUNCTIONS) else [f"`{ast.unparse(node.value)}`"]
+                yield f"`{ast.unparse(node.value)}`"
 
 
 sections = map(Section, ["quorate", "quorate.sync", "quorate.langgraph", "quorate.openai_agents"])

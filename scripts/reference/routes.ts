@@ -34,15 +34,22 @@ function grantOf({ name: route, input }: Operation, rule: AccessRule<Input<Field
     throw new Error(`What '${route}' needs depends on its input. Describe it in the 'help' of its access rule.`);
   const need = `${code(verb)} on ${name === '' ? 'all ' : ''}${code(resource)}`;
   if (name === undefined) return `${need}. The reply has only what the grant covers`;
-  return name === '' ? need : `${need} for ${code(name)}${least.name === '' ? ', or for all names if that is left out' : ''}`;
+  return name === ''
+    ? need
+    : `${need} for ${code(name)}${least.name === '' ? ', or for all names if that is left out' : ''}`;
 }
 
 function entry([path, operation]: readonly [string, Operation]): string[] {
   const { summary, requestBody, responses } = api.paths[`/v1/${path}`].post;
   const { access, isReading, isStreamed, reply } = operation;
   const content = responses[200]?.content;
-  const schema = isStreamed ? content['application/x-ndjson'].schema.properties.item : content?.['application/json'].schema;
-  const replies = [schema && `${isStreamed ? 'a stream of ' : ''}${code(typeOf(schema))}`, responses[204] && 'none (204)'];
+  const schema = isStreamed
+    ? content['application/x-ndjson'].schema.properties.item
+    : content?.['application/json'].schema;
+  const replies = [
+    schema && `${isStreamed ? 'a stream of ' : ''}${code(typeOf(schema))}`,
+    responses[204] && 'none (204)',
+  ];
   return [
     `### /v1/${path}`,
     `${isReading ? '`GET` or `POST`' : '`POST`'}: ${sentence(summary)}`,
@@ -68,7 +75,10 @@ export function routes(): string[] {
     '## Reply types',
     ...Object.keys(api.components.schemas)
       .sort()
-      .flatMap((name) => [`### ${name}`, fields(api.components.schemas[name]) || code(typeOf(api.components.schemas[name]))]),
+      .flatMap((name) => [
+        `### ${name}`,
+        fields(api.components.schemas[name]) || code(typeOf(api.components.schemas[name])),
+      ]),
     '## Status codes',
     'A failed request gets a [`Problem`](#problem). These are the usual statuses of its `code`. Some reasons have a more specific one, such as 401 for a bad token, 403 for a missing grant, and 404 for an unknown agent.',
     list([...codes].map(([status, all]) => `**${status}**: ${all.map(link).join(', ')}`)),

@@ -5,7 +5,8 @@ import { ts } from '../docs/typescript.ts';
 
 export const root = join(import.meta.dirname, '../..');
 export const read = (file: string): string => readFileSync(join(root, file), 'utf8');
-export const parse = (file: string): ts.SourceFile => ts.createSourceFile(file, read(file), ts.ScriptTarget.Latest, true);
+export const parse = (file: string): ts.SourceFile =>
+  ts.createSourceFile(file, read(file), ts.ScriptTarget.Latest, true);
 
 /** Returns the nodes of one kind at or below `node`, in the order of the source. */
 export function findAll<Found extends ts.Node>(node: ts.Node, is: (node: ts.Node) => node is Found): Found[] {

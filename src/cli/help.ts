@@ -16,7 +16,9 @@ export const topics = {
   ],
   'exit-codes': [
     'With `--json`, every command prints one JSON value per line. Errors then go to stderr as `{"error": {code, message, data}}`, with what your own code threw in `error.cause`. These are the exit codes:',
-    list(Object.entries(exitCodes).map(([name, code]) => `**${code}**: ${exitMeanings[name as keyof typeof exitCodes]}`)),
+    list(
+      Object.entries(exitCodes).map(([name, code]) => `**${code}**: ${exitMeanings[name as keyof typeof exitCodes]}`),
+    ),
     '`quorate lock` and `quorate claim` otherwise exit with the code of the command that they run, or with 128 + n after signal n. They exit with 126 if it cannot be run, and with 127 if it is not found.',
   ],
   environment: [

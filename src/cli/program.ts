@@ -136,7 +136,7 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.addHelpCommand(
     new Command('help')
       .argument('[command]')
-      .description(`explain a command, an error code, or one of these topics: ${Object.keys(topics).join(', ')}`)
+      .description(`explain a command or error; also ${Object.keys(topics).join(', ')}`)
       .helpGroup('Projects and nodes:'),
   );
   finish(program.commands);

@@ -39,7 +39,12 @@ test.each([
 test('lists the environment variables that the source uses', async () => {
   const variablesIn = (text: string): Set<string> => new Set(text.match(/\bQUORATE_[A-Z_]+/g));
   const sources = globSync(['src/**/*.ts', 'python/src/**/*.py'], { cwd: root });
-  const used = variablesIn(sources.filter((file) => file !== join('src/cli/help.ts')).map(read).join('\n'));
+  const used = variablesIn(
+    sources
+      .filter((file) => file !== join('src/cli/help.ts'))
+      .map(read)
+      .join('\n'),
+  );
   used.delete('QUORATE_BY_HOOK'); // Only Quorate's own processes set it, for each other.
   expect(variablesIn(await helpOn('environment'))).toEqual(used);
 });

@@ -1,16 +1,16 @@
-/** The sizes of docs/limits.md are those at which a mesh refuses. */
+/** The sizes of docs/reference/limits.md are those at which a mesh refuses. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createMesh, type Mesh } from '../../src/index.ts';
 
-const page = readFileSync(join(import.meta.dirname, '../../docs/limits.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../docs/reference/limits.md'), 'utf8');
 type Store = (mesh: Mesh, value: string, key: string) => Promise<unknown>;
 
-function cellsOf(row: string): string[] {
-  const line = page.split('\n').find((one) => one.startsWith(`| ${row}`));
-  if (line === undefined) throw new Error(`docs/limits.md has no row '${row}'.`);
-  return line.slice(2, -2).split(' | ').slice(1);
+function sizeOf(row: string): string {
+  const line = page.split('\n').find((one) => one.startsWith('- ') && one.toLowerCase().includes(row));
+  if (line === undefined) throw new Error(`docs/reference/limits.md has no row '${row}'.`);
+  return line.split('**')[1] ?? '';
 }
 
 const addTask: Store = (mesh, input) => mesh.coordination.tasks('jobs').add({ input });
@@ -25,7 +25,7 @@ const values: Record<string, Store> = {
     await mesh.registry.register('ada', () => undefined);
     return mesh.coordination.propose({ participants: ['ada'], proposal, rule: 'majority' });
   },
-  'the saved state of an agent': (mesh, state) =>
+  'the state of an agent': (mesh, state) =>
     new Promise((resolve, reject) => {
       mesh.agents.define(
         'keeper',
@@ -44,7 +44,7 @@ const values: Record<string, Store> = {
 };
 
 test.each(Object.entries(values))('the size of %s', async (row, store) => {
-  const [size, unit] = (cellsOf(row)[0] ?? '').split(' ');
+  const [size, unit] = sizeOf(row).split(' ');
   const limit = Number(size) * (unit === 'MiB' ? 1024 * 1024 : 1024);
   await using mesh = await createMesh();
   await expect(store(mesh, 'x'.repeat(limit), 'key')).rejects.toMatchObject({

@@ -32,14 +32,22 @@ export const input = {
   name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
   hybrid: option('--hybrid', 'keep this zone working while it is cut off from the rest of the mesh', flag),
-  replicate: option('--replicate <part>', "'all' (default), or with --hybrid 'zone' to keep only this zone's data", oneOf('all', 'zone')),
+  replicate: option(
+    '--replicate <part>',
+    "'all' (default), or 'zone' to keep only this zone's data, which needs --hybrid",
+    oneOf('all', 'zone'),
+  ),
   dataDir: option(
     '--data-dir <dir>',
     'store the identity and data here (default: a directory per user and mesh)',
     text,
   ),
   ephemeral: option('--ephemeral', 'store nothing, and do not look for other nodes on this machine', flag),
-  listen: option('--listen <address...>', 'where to listen for other nodes: a port, host:port or multiaddr (default: a free port on loopback)', addresses),
+  listen: option(
+    '--listen <address...>',
+    'where to listen for other nodes: a port, host:port or multiaddr (default: a free port on loopback)',
+    addresses,
+  ),
   announce: option('--announce <address...>', 'advertise these addresses instead of the listen addresses', addresses),
   relay: option('--no-relay', 'do not relay for members that cannot be dialled', flag),
   bootstrap: option('--bootstrap <address...>', 'addresses of members to join through; one is enough', addresses),
@@ -49,11 +57,7 @@ export const input = {
     text,
   ),
   allow: option('--allow <ids>', 'only these node ids may be members: id,id,…', names),
-  validators: option(
-    '--validators <ids>',
-    "the first validators of a new mesh: id,id,… ('self' is this node)",
-    names,
-  ),
+  validators: option('--validators <ids>', "the first validators of a new mesh: id,id,… ('self' is this node)", names),
   f: option(
     '--f <n>',
     'how many validators may be malicious (default: the most that the group can tolerate; 0 tolerates only crashes)',
@@ -86,7 +90,11 @@ export const input = {
     text,
   ),
   archiveKeep: option('--archive-keep <time>', 'how far back a restore can go (default: 7d)', period),
-  coldAfter: option('--cold-after <time>', "move large values to the archive when unused for this long (default: 1h), or 'never'", period),
+  coldAfter: option(
+    '--cold-after <time>',
+    "move large values to the archive when unused for this long (default: 1h), or 'never'",
+    period,
+  ),
   encryptionKeyFile,
   echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
@@ -95,13 +103,17 @@ export const input = {
     words,
   ),
   mcp: option('--mcp <port>', "also serve coding agents, as 'quorate mcp --http' does", wholeFrom(0)),
-  log: option('--log <levels>', 'the log level: warn, info or debug, or one for each part, as in membership=debug,rest=warn', levels),
-  metrics: option('--metrics <address>', 'serve /metrics for Prometheus on this port or host:port, such as 9464', listenAddress),
-  health: option(
-    '--health <address>',
-    'serve /livez and /readyz on this port or host:port',
+  log: option(
+    '--log <levels>',
+    'the log level: warn, info or debug, or one for each part, as in membership=debug,rest=warn',
+    levels,
+  ),
+  metrics: option(
+    '--metrics <address>',
+    'serve /metrics for Prometheus on this port or host:port, such as 9464',
     listenAddress,
   ),
+  health: option('--health <address>', 'serve /livez and /readyz on this port or host:port', listenAddress),
   dashboard: option(
     '--dashboard [address]',
     'serve the web dashboard at this address (default: a free port on loopback)',
@@ -112,14 +124,22 @@ export const input = {
     'allow changes from the dashboard, such as approving, retrying and cancelling',
     flag,
   ),
-  http: option('--http <address>', 'serve the HTTP API and WebSocket clients on this port (loopback only) or host:port', listenAddress),
+  http: option(
+    '--http <address>',
+    'serve the HTTP API and WebSocket clients on this port (loopback only) or host:port',
+    listenAddress,
+  ),
   httpTokenFile: option(
     '--http-token-file <file>',
     "the HTTP API's own token (default: QUORATE_HTTP_TOKEN, or a generated one in the data directory)",
     text,
   ),
   httpAdmin: option('--http-admin', "also serve the administration routes, which need the API's own token", flag),
-  httpOrigins: option('--http-origins <origins>', 'let web pages of these origins use the HTTP API (CORS): https://app.example,…', names),
+  httpOrigins: option(
+    '--http-origins <origins>',
+    'let web pages of these origins use the HTTP API (CORS): https://app.example,…',
+    names,
+  ),
   control: option('--no-control', 'do not open a control socket; other commands then cannot reach this node', flag),
 };
 export type Options = Input<typeof input>;

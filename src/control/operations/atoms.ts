@@ -39,7 +39,10 @@ function missing(name: string, wanted: string): never {
 export const atoms: readonly Operation[] = [
   operation({
     name: 'counter',
-    access: { help: '`read` on `counters` for `name`, or `write` if `add` is given', needs: ({ name, add }) => [{ verb: add === undefined ? 'read' : 'write', resource: 'counters', name }] },
+    access: {
+      help: '`read` on `counters` for `name`, or `write` if `add` is given',
+      needs: ({ name, add }) => [{ verb: add === undefined ? 'read' : 'write', resource: 'counters', name }],
+    },
     reply: replies.whole,
     summary: 'read or add to a shared counter',
     hint: "to add 1, type '--add 1'",

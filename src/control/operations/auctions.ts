@@ -54,19 +54,31 @@ export const auctions: readonly Operation[] = [
       timeoutMs: timeout(),
       mechanism: option(
         '--mechanism <name>',
-        'second-price (default), first-price (both sealed), english or dutch',
+        'the type of auction: second-price (default), first-price (both sealed), english or dutch',
         mechanism,
         () => 'sealedBidSecondPrice',
       ),
       reserve: option('--reserve <amount>', 'the lowest price to sell at (default 0)', amount),
       bidders: option('--bidders <agents>', 'only these may bid: a,b,c (default: every agent)', names),
       id: option('--id <id>', 'the id of the auction (default: random)', text),
-      bidMs: option('--bid <ms>', `sealed, english: how long bids are taken (default ${defaultBidMs})`, whole),
-      revealMs: option('--reveal <ms>', 'sealed: how long bidders have to reveal (default 30000)', whole),
-      startPrice: option('--start <amount>', 'english: the minimum first bid; dutch: the starting price', amount),
-      increment: option('--increment <amount>', 'english: the minimum raise over the previous bid (default 1)', whole),
-      stepBy: option('--step <amount>', 'dutch: the price reduction per step', whole),
-      stepMs: option('--every <ms>', 'dutch: the time between steps', whole),
+      bidMs: option(
+        '--bid <ms>',
+        `in a sealed or English auction, how long bids are taken (default ${defaultBidMs})`,
+        whole,
+      ),
+      revealMs: option('--reveal <ms>', 'in a sealed auction, how long bidders have to reveal (default 30000)', whole),
+      startPrice: option(
+        '--start <amount>',
+        'the minimum first bid of an English auction, or the starting price of a Dutch one',
+        amount,
+      ),
+      increment: option(
+        '--increment <amount>',
+        'in an English auction, the minimum raise over the previous bid (default 1)',
+        whole,
+      ),
+      stepBy: option('--step <amount>', 'in a Dutch auction, the price reduction per step', whole),
+      stepMs: option('--every <ms>', 'in a Dutch auction, the time between steps', whole),
     },
     check({ mechanism: kind, startPrice, stepBy, stepMs }) {
       if (kind === 'dutch' && [startPrice, stepBy, stepMs].includes(undefined)) {

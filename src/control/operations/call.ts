@@ -36,7 +36,7 @@ const how = {
 
 export const call = operation({
   name: 'call',
-    help: `
+  help: `
 To call a method of the durable agent with the kind 'cart' and the key 'ada':
   quorate call cart/ada '{"item": "tea"}' --method add`,
   access: 'local',
@@ -90,7 +90,7 @@ const ofOne = {
   agent: option('--agent <id>', 'the id of the agent; leave it out with --where', text),
   where: option('--where <terms...>', 'calls the best agent that matches: {"capabilities": "summarise"}', criteria),
   message: option('--message <value>', 'JSON, or plain text', json),
-  noMessage: option('--no-message', 'without a message, the handler gets undefined instead of null', flag),
+  noMessage: option('--without-message', 'without a message, the handler gets undefined instead of null', flag),
   ...how,
 };
 
@@ -108,7 +108,11 @@ export const calls: readonly Operation[] = [
     summary: 'call an agent and return its reply',
     input: {
       ...ofOne,
-      key: option('--key <text>', 'idempotency key: a durable method runs once for each user and key; other methods ignore it', text),
+      key: option(
+        '--key <text>',
+        'idempotency key: a durable method runs once for each user and key; other methods ignore it',
+        text,
+      ),
       again: option('--again', 'marks a retry, which is accepted only if the method is durable', flag),
     },
     check(asked) {

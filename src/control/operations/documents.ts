@@ -16,7 +16,11 @@ const bytes: Kind<Uint8Array> = {
 const sentBytes = v.optional(v.object({ $bytes: replies.text }));
 
 const name = argument('<name>', 'the name of the document', text);
-const generation = option('--generation <n>', 'the generation from an earlier watch; the request fails if the document was deleted since', wholeFrom(0));
+const generation = option(
+  '--generation <n>',
+  'the generation from an earlier watch; the request fails if the document was deleted since',
+  wholeFrom(0),
+);
 
 /** The open watches of this process. */
 const visits = new Map<string, Awaited<ReturnType<Mesh['documents']['visit']>>>();

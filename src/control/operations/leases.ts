@@ -141,7 +141,10 @@ function ofHolder<Of extends Fields>(
   toAct: (input: Input<Of>) => LeaseRequest,
 ): Operation<Of> {
   return operation({
-    access: { help: '`work` on `tasks` for the queue of a task, or `hold` on `locks` for a lock or claim', needs: (input) => onLease.needs(toAct(input)) },
+    access: {
+      help: '`work` on `tasks` for the queue of a task, or `hold` on `locks` for a lock or claim',
+      needs: (input) => onLease.needs(toAct(input)),
+    },
     repeatable,
     reply: replies.nothing,
     ...declared,

@@ -63,7 +63,7 @@ export const proposals: readonly Operation[] = [
         'the voters, with weights if they differ: a,b=2,c',
         counts(1),
       ),
-      rule: option('--rule <rule>', `${rules} (default majority)`, rule),
+      rule: option('--rule <rule>', `how to decide: ${rules} (default majority)`, rule),
       zones: option('--zones <zones>', 'more than half of each of these zones must agree, too', names),
       id: option(
         '--id <id>',
@@ -91,7 +91,7 @@ export const proposals: readonly Operation[] = [
     summary: 'vote on behalf of an agent',
     input: {
       id: argument('<id>', 'the id of the proposal', text),
-      vote: argument('<vote>', 'accept or reject', oneOf('accept', 'reject')),
+      vote: argument('<vote>', "'accept' or 'reject'", oneOf('accept', 'reject')),
       as: requiredOption('--as <agent>', 'the agent that votes', text),
       value: option('--value <json>', 'vote for this value instead of the proposed one', json),
       reason: option('--reason <text>', 'the reason for the vote', text),

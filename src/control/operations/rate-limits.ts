@@ -20,10 +20,14 @@ const definedByClients = new WeakMap<Mesh, Map<Limiter, { readonly terms: string
 
 const limit = {
   name: argument('<name>', 'the id of the limit', text),
-  requestsPerSecond: option('--rate <n>', 'tokens per second; this defines the limit if the node does not have it yet', numberFrom(0)),
+  requestsPerSecond: option(
+    '--rate <n>',
+    'tokens per second; this defines the limit if the node does not have it yet',
+    numberFrom(0),
+  ),
   burst: option('--burst <n>', 'how many tokens may be taken at once', wholeFrom(1)),
   total: option('--total <n>', 'how many tokens may be taken in each period', wholeFrom(1)),
-  per: option('--per <period>', 'hour, day (default) or month', oneOf('hour', 'day', 'month')),
+  per: option('--per <period>', 'the period of the total: hour, day (default) or month', oneOf('hour', 'day', 'month')),
 };
 type Asked = Input<typeof limit>;
 

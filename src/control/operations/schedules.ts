@@ -99,8 +99,16 @@ Times are printed in UTC. To start a workflow at 8:00 on weekdays:
       agent: option('--agent <id>', 'call this agent', text),
       method: option('--method <name>', 'with --agent: the method to call', text),
       attempts: option('--attempts <n>', 'maximum number of attempts for a task or call', wholeFrom(1)),
-      missed: option('--missed <ticks>', 'which missed starts to make up for: latest (default), skip or all', oneOf('latest', 'skip', 'all')),
-      graceMs: option('--grace <ms>', 'how late a start may be before it counts as missed (default 60000)', wholeFrom(1_000)),
+      missed: option(
+        '--missed <ticks>',
+        'which missed starts to make up for: latest (default), skip or all',
+        oneOf('latest', 'skip', 'all'),
+      ),
+      graceMs: option(
+        '--grace <ms>',
+        'how late a start may be before it counts as missed (default 60000)',
+        wholeFrom(1_000),
+      ),
       overlap: option(
         '--overlap <what>',
         'what to do if the previous work is still running: skip (default), queue, allow or cancel',

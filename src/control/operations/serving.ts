@@ -25,7 +25,10 @@ const needsOf = (offers: readonly Offer[]) => offers.map(({ type, name }) => nee
 const open = operation({
   name: 'serving open',
   summary: 'offer agents, workflows and task workers, and receive their invocations',
-  access: { help: '`serve` on the offered `agents` and `workflows`, and `work` on `tasks` for the offered queues', needs: ({ offers }) => needsOf(offers) },
+  access: {
+    help: '`serve` on the offered `agents` and `workflows`, and `work` on `tasks` for the offered queues',
+    needs: ({ offers }) => needsOf(offers),
+  },
   input: { offers: argument('<offers>', 'what this client serves', offerList) },
   reply: v.object({ session: v.optional(replies.text), messages: v.array(replies.value) }),
   isEndless: true,

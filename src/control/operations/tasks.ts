@@ -45,10 +45,18 @@ const timeoutMs = timeout();
 const handling = {
   priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
   after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
-  group: option('--group <name>', "the task's group, such as a tenant; groups take turns, and each has its own limits", text),
+  group: option(
+    '--group <name>',
+    "the task's group, such as a tenant; groups take turns, and each has its own limits",
+    text,
+  ),
   delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
   attempts: option('--attempts <n>', 'maximum number of attempts, including the first (default 5)', wholeFrom(1)),
-  backoffMs: option('--backoff <ms>', 'the delay before the first retry, which doubles each time (default 1000)', wholeFrom(0)),
+  backoffMs: option(
+    '--backoff <ms>',
+    'the delay before the first retry, which doubles each time (default 1000)',
+    wholeFrom(0),
+  ),
 };
 
 const keyedInputs: Kind<readonly { readonly key: string; readonly input: Exclude<Value, undefined> }[]> = {
@@ -169,7 +177,10 @@ You can leave out the word 'list', unless the queue is named like a command.`,
   }),
   operation({
     name: 'tasks add',
-    access: { ...addingTask, help: '`add` on `tasks` for `queue`, or `manage` if `group`, `priority`, `attempts` or `backoffMs` is given' },
+    access: {
+      ...addingTask,
+      help: '`add` on `tasks` for `queue`, or `manage` if `group`, `priority`, `attempts` or `backoffMs` is given',
+    },
     reply: replies.text,
     repeatable: (task, id) => (task.replace ? undefined : { key: id, ...task }),
     summary: 'add a task, and print its key',
@@ -271,7 +282,11 @@ includes the id, so a late answer never reaches the next question.`,
       queue,
       key,
       answer: argument('<answer>', 'JSON, or plain text', json),
-      question: option('--question <id>', "the id of the question; required unless it is the task's first question", text),
+      question: option(
+        '--question <id>',
+        "the id of the question; required unless it is the task's first question",
+        text,
+      ),
       timeoutMs,
     },
     async run(mesh, { queue: name, key: wanted, answer, question, ...options }, { signal, scope }) {

@@ -119,7 +119,8 @@ the variable. That node then contributes until it stops, or until you run
 composite, needs a node that defines it.`,
     access: needs('write', 'variables', 'name'),
     reply: replies.variableWrite,
-    summary: "set this node's contribution to a variable, or the value of a strong variable; exit code 6 if agents have not acknowledged",
+    summary:
+      "set this node's contribution to a variable, or the value of a strong variable; exit code 6 if agents have not acknowledged",
     input: {
       name,
       value: argument('<value>', 'JSON, or plain text', valueOrWord),

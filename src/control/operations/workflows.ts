@@ -48,7 +48,10 @@ export const workflows: readonly Operation[] = [
     help: `
 A durable call that is shown as 'queued' counts as 'waiting' for --state and
 --json.`,
-    access: { ...listingRuns, help: "`read` on `workflows` for the client's own runs, on `agents` for the calls of `agent`, or on all `runs`" },
+    access: {
+      ...listingRuns,
+      help: "`read` on `workflows` for the client's own runs, on `agents` for the calls of `agent`, or on all `runs`",
+    },
     reply: replies.list(replies.run),
     isReading: true,
     summary: 'list the runs, newest first, and what they wait for',

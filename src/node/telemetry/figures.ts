@@ -239,9 +239,13 @@ export const figures: readonly Figure[] = [
       value === undefined ? [] : [[value, { 'quorate.monitor': id }]],
     ),
   ),
-  gauge('quorate.monitor.level', '{level}', 'State of each monitor. 0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
-    infrastructure.monitors.map(
-      ({ id, level }): Reading => [['ok', 'warning', 'critical'].indexOf(level), { 'quorate.monitor': id }],
-    ),
+  gauge(
+    'quorate.monitor.level',
+    '{level}',
+    'State of each monitor. 0: ok, 1: warning, 2: critical',
+    ({ infrastructure }) =>
+      infrastructure.monitors.map(
+        ({ id, level }): Reading => [['ok', 'warning', 'critical'].indexOf(level), { 'quorate.monitor': id }],
+      ),
   ),
 ];
