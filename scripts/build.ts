@@ -199,6 +199,9 @@ const meshInOnePiece: Plugin = {
   },
 };
 
+/** These run as separate processes. Their parent expects them in its own folder. */
+const demoPrograms = { 'demo-host': 'src/cli/demo/story/host.ts', indexer: 'src/cli/demo/indexing/indexer.ts' };
+
 /** Writes the code for Node.js to `folder`. */
 async function buildPrograms(folder: string): Promise<void> {
   const { metafile } = await build({
@@ -206,7 +209,7 @@ async function buildPrograms(folder: string): Promise<void> {
     entryPoints: {
       ...entriesFor('default'),
       'cli/main': 'src/cli/main.ts',
-      indexer: 'src/cli/demo/indexer.ts', // A separate process. Its parent expects it in the same folder.
+      ...demoPrograms,
     },
     outdir: folder,
     bundle: true,
@@ -236,10 +239,10 @@ export async function buildPackageIn(folder: string): Promise<void> {
   await buildPrograms(join(folder, 'dist'));
 }
 
-/** Writes the demo's indexer as one file, with its packages. Only a clone runs that: it is not published. */
-export async function buildIndexer(outfile: string): Promise<void> {
+/** Writes a program of the demo as one file, with its packages. Only a clone runs that: it is not published. */
+export async function buildForDemo(name: keyof typeof demoPrograms, outfile: string): Promise<void> {
   await build({
-    entryPoints: [join(source, 'cli/demo/indexer.ts')],
+    entryPoints: [join(root, demoPrograms[name])],
     outfile,
     bundle: true,
     format: 'esm',

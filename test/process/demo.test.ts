@@ -1,10 +1,11 @@
-/** The main job on a small folder: the answer is right although a process was killed, and nothing is left behind. */
+/** Both demos on real processes: their results are right although processes are killed, and nothing is left behind. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { DemoSummary } from '../../src/cli/demo/summary.ts';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { DemoSummary } from '../../src/cli/demo/indexing/summary.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { runCli } from '../../src/cli/program.ts';
 import { invocation } from '../programs.ts';
 import { QuorateProcess, quorate } from './quorate-process.ts';
 
@@ -25,7 +26,67 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('the main job', () => {
+describe('the story of npm start', () => {
+  function start(env: NodeJS.ProcessEnv = {}) {
+    const TMPDIR = mkdtempSync(join(folder, 'tmp-'));
+    const run = new QuorateProcess(['demo'], runtime, { TMPDIR, QUORATE_STATE_DIR: TMPDIR, ...env });
+    const leftBehind = async (): Promise<string[]> => {
+      await expect.poll(() => run.groupRuns).toBe(false);
+      return readdirSync(TMPDIR);
+    };
+    return { run, leftBehind };
+  }
+
+  it('passes its checks, in plain lines', async () => {
+    const { run, leftBehind } = start();
+    const { code, out, err } = await run.ended;
+    expect({ code, err }).toEqual({ code: exitCodes.ok, err: '' });
+    expect(out.match(/✓/g)).toHaveLength(8);
+    expect(out).toMatch(/kill -9 \d+ ends (host-\d).*\n.* (?!\1)host-\d takes over/);
+    expect(out).toMatch(/npx quorate init\n$/);
+    expect(out.split('\n').filter((line) => line.length > 80 || line.includes('\x1b'))).toEqual([]);
+    expect(await leftBehind()).toEqual([]);
+  });
+
+  it('exits with 1 when a check fails', async () => {
+    const fault = join(folder, 'charge-early.cjs');
+    writeFileSync(
+      fault,
+      `const http = require('node:http'), { get } = http;
+      http.get = (url, ...rest) => get(url.replace('/reserve/', '/charge/'), ...rest);`,
+    );
+    const { run, leftBehind } = start({ NODE_OPTIONS: `--require ${JSON.stringify(fault)}` });
+    const { code, out, err } = await run.ended;
+    expect(code).toBe(exitCodes.failure);
+    expect(out).toMatch(/✗.*the charge waits for her approval.\n$/);
+    expect(err).toContain('but saw {"reserved":0,"charged":1}');
+    expect(await leftBehind()).toEqual([]);
+  });
+
+  it.each([
+    ['Ctrl-C', (pid: number): boolean => process.kill(-pid, 'SIGINT'), exitCodes.interrupted],
+    ['kill -9', (pid: number): boolean => process.kill(pid, 'SIGKILL'), null],
+  ])('leaves no process or file behind after %s', async (_, end, code) => {
+    const { run, leftBehind } = start();
+    await run.line((line) => line.includes('Three processes run') || undefined);
+    end(run.pid);
+    expect(await run.ended).toMatchObject({ code });
+    expect(await leftBehind()).toEqual([]);
+  });
+});
+
+describe('the indexing job', () => {
+  it.each(['--json', '--stay', '--no-kill', '--indexers=5', '--pace=0', '--deadline=120000'])(
+    'is chosen by %s alone',
+    async (flag) => {
+      using _cwd = vi.spyOn(process, 'cwd').mockReturnValue(mkdtempSync(join(folder, 'empty-')));
+      const printed: string[] = [];
+      const print = (text: string): unknown => printed.push(text);
+      await runCli(['demo', flag], { out: print, err: print, isTty: false, columns: 80 }, new AbortController().signal);
+      expect(printed.join('')).toContain('There is no text file in');
+    },
+  );
+
   it('survives the kill of a process with the right answer', async () => {
     const run = new QuorateProcess(['demo', texts, '--json', '--pace', '20'], runtime, {
       NODE_COMPILE_CACHE: undefined,

@@ -1,4 +1,4 @@
-/** `quorate demo`, which is `npm start`. */
+/** `quorate demo`, which is `npm start`. Alone, it tells the story of durable agents. With anything more, it indexes. */
 
 import { once } from 'node:events';
 import type { MeshStatus } from '../../admin.ts';
@@ -10,8 +10,8 @@ import { invocation } from '../../control/shell/join-line.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint } from '../../control/text.ts';
 import { type CommandContext, command } from '../command.ts';
-import type { DemoOptions } from '../demo/demo.ts';
-import { printPlan, printSummary } from '../demo/summary.ts';
+import type { DemoOptions } from '../demo/indexing/demo.ts';
+import { printPlan, printSummary } from '../demo/indexing/summary.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const input = {
@@ -29,7 +29,14 @@ const input = {
 
 export const demo = command({
   name: 'demo',
-  summary: 'a mesh that survives a kill (npm start)',
+  summary: 'agents that survive kill -9 (npm start)',
+  help: `
+Without arguments, three processes host a durable agent for each of many users.
+They are killed in the middle of a call, and the demo checks that nothing is
+lost.
+
+With a folder or any option, a second demo runs instead: supervised agents
+index the folder, and one of their processes is killed halfway through.`,
   input,
   isOffline: true,
   check({ indexers }) {
@@ -38,7 +45,26 @@ export const demo = command({
   run,
 });
 
-async function run(options: Input<typeof input>, { terminal, interrupted, json }: CommandContext): Promise<number> {
+async function run(options: Input<typeof input>, context: CommandContext): Promise<number> {
+  const { terminal, interrupted, json, typed } = context;
+  // `kill` is true unless --no-kill was typed.
+  const { kill, ...others } = typed;
+  const isAlone = !json && kill !== false && Object.values(others).every((word) => word === undefined);
+  try {
+    if (!isAlone) return await indexFolder(options, context);
+    const { runStory } = await import('../demo/story/run.ts');
+    return await runStory(context, options.deadlineMs);
+  } catch (error) {
+    if (!interrupted.aborted) throw error;
+    terminal.err('Interrupted; every process of the mesh was stopped.\n');
+    return exitCodes.interrupted;
+  }
+}
+
+async function indexFolder(
+  options: Input<typeof input>,
+  { terminal, interrupted, json }: CommandContext,
+): Promise<number> {
   const { folder = '.', stay, indexers, kill = true } = options;
   const demoOptions: Omit<DemoOptions, 'beforeStop'> = {
     folder,
@@ -66,14 +92,8 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
     if (!interrupted.aborted) await once(interrupted, 'abort');
   };
   if (!json) printPlan(terminal, folder, indexers + 1, kill);
-  const { runDemo } = await import('../demo/demo.ts');
-  try {
-    await runDemo({ ...demoOptions, beforeStop }, json ? quiet : terminal, interrupted);
-  } catch (error) {
-    if (!interrupted.aborted) throw error;
-    terminal.err('Interrupted; every process of the mesh was stopped.\n');
-    return 130;
-  }
+  const { runDemo } = await import('../demo/indexing/demo.ts');
+  await runDemo({ ...demoOptions, beforeStop }, json ? quiet : terminal, interrupted);
   return ok ? exitCodes.ok : exitCodes.failure;
 }
 

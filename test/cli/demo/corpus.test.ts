@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/base/errors.ts';
-import { cutIntoBatches, readCorpus } from '../../../src/cli/demo/corpus.ts';
+import { cutIntoBatches, readCorpus } from '../../../src/cli/demo/indexing/corpus.ts';
 
 let folder: string;
 beforeEach(() => {

@@ -1,11 +1,11 @@
 /** The coordinator against indexers that fail in every way, all in one process: the answer is right or there is none. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { capability, type IndexRequest } from '../../../src/cli/demo/contract.ts';
-import { type Corpus, cutIntoBatches } from '../../../src/cli/demo/corpus.ts';
-import { IndexJob, type JobEvents } from '../../../src/cli/demo/job.ts';
-import { Shards } from '../../../src/cli/demo/shards.ts';
-import { sameCounts } from '../../../src/cli/demo/term-index.ts';
-import { SingleProcessIndex, sameRanking } from '../../../src/cli/demo/verification.ts';
+import { capability, type IndexRequest } from '../../../src/cli/demo/indexing/contract.ts';
+import { type Corpus, cutIntoBatches } from '../../../src/cli/demo/indexing/corpus.ts';
+import { IndexJob, type JobEvents } from '../../../src/cli/demo/indexing/job.ts';
+import { Shards } from '../../../src/cli/demo/indexing/shards.ts';
+import { sameCounts } from '../../../src/cli/demo/indexing/term-index.ts';
+import { SingleProcessIndex, sameRanking } from '../../../src/cli/demo/indexing/verification.ts';
 import { type AgentHandler, type CallContext, createMesh, type Mesh, QuorateError } from '../../../src/index.ts';
 
 const files = Array.from({ length: 60 }, (_, i) => ({

@@ -1,6 +1,6 @@
 /** What a newcomer reads before and after the job: it fits into his terminal, and is true of what happened. */
 import { describe, expect, it } from 'vitest';
-import { type DemoSummary, printPlan, printSummary } from '../../../src/cli/demo/summary.ts';
+import { type DemoSummary, printPlan, printSummary } from '../../../src/cli/demo/indexing/summary.ts';
 
 const search = { files: 212, agents: 4, ms: 3, verified: true };
 const summary: DemoSummary = {

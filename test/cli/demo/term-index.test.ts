@@ -8,8 +8,8 @@ import {
   type TextFile,
   topTerms,
   wordsOf,
-} from '../../../src/cli/demo/term-index.ts';
-import { chooseSearches, SingleProcessIndex, sameRanking } from '../../../src/cli/demo/verification.ts';
+} from '../../../src/cli/demo/indexing/term-index.ts';
+import { chooseSearches, SingleProcessIndex, sameRanking } from '../../../src/cli/demo/indexing/verification.ts';
 
 function indexOf(files: readonly TextFile[]): TermIndex {
   const index = new TermIndex();

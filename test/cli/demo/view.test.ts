@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { JobView, type WorkerLine } from '../../../src/cli/demo/view.ts';
+import { JobView, type WorkerLine } from '../../../src/cli/demo/indexing/view.ts';
 
 const worker = (agent: string): WorkerLine => {
   return { agent, pid: 7, held: 0, doing: 'a/very/long/path/to/a/file.ts', state: 'works' };

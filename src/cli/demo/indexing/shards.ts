@@ -1,6 +1,6 @@
 /** The state of one indexer: one index shard for each batch of text. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CallContext } from '../../index.ts';
+import type { CallContext } from '../../../index.ts';
 import type { IndexReply, IndexRequest, SearchReply, SearchRequest } from './contract.ts';
 import { type Hit, TermIndex, type TextFile } from './term-index.ts';
 

@@ -1,22 +1,22 @@
 /**
- * The demo (`npm start`): a mesh of real processes indexes a folder. Halfway through, one process is killed, and the
+ * `quorate demo FOLDER`: a mesh of real processes indexes a folder. Halfway through, one process is killed, and the
  * mesh restarts its agent in another process. The result must equal that of a single process.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Accusation, type ControlServer, serveControl } from '../../admin.ts';
-import { printable } from '../../base/reporting/printable.ts';
-import type { Terminal } from '../../control/shell/terminal.ts';
-import { paint, plural } from '../../control/text.ts';
-import { createMesh, isQuorateError, type Logger, type Mesh } from '../../index.ts';
-import { dashboard } from '../../integrations/web/dashboard.ts';
-import { type SiteServer, serveSites } from '../../integrations/web/sites.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { kind, library } from './contract.ts';
+import { type Accusation, type ControlServer, serveControl } from '../../../admin.ts';
+import { printable } from '../../../base/reporting/printable.ts';
+import type { Terminal } from '../../../control/shell/terminal.ts';
+import { paint, plural } from '../../../control/text.ts';
+import { createMesh, isQuorateError, type Logger, type Mesh } from '../../../index.ts';
+import { dashboard } from '../../../integrations/web/dashboard.ts';
+import { type SiteServer, serveSites } from '../../../integrations/web/sites.ts';
+import { exitCodes } from '../../exit-codes.ts';
+import { type DemoProcess, DemoProcesses } from '../processes.ts';
+import { prepareProgram, temporaryFolder } from '../program.ts';
+import { type IndexerSettings, kind, library } from './contract.ts';
 import { type Batch, type Corpus, cutIntoBatches, readCorpus } from './corpus.ts';
-import { type IndexerProgram, withIndexerProgram } from './indexer-program.ts';
 import { IndexJob, type SearchResult } from './job.ts';
-import { type IndexerProcess, IndexerProcesses } from './processes.ts';
 import type { CheckedSearch, DemoSummary, KillSummary } from './summary.ts';
 import { sameCounts, type TermCounts, topTerms, wordsOf } from './term-index.ts';
 import { chooseSearches, SingleProcessIndex, sameRanking } from './verification.ts';
@@ -50,7 +50,7 @@ const stopLimitMs = 20_000;
 export async function runDemo(options: DemoOptions, terminal: Terminal, interrupted: AbortSignal): Promise<void> {
   const corpus = readCorpus(options.folder);
   const view = new JobView(terminal);
-  const processes = new IndexerProcesses();
+  const processes = new DemoProcesses();
   const deadline = new AbortController();
   const timer = setTimeout(
     () => deadline.abort(new Error(`The job did not end within ${options.deadlineMs / 1000} s (--deadline).`)),
@@ -87,21 +87,21 @@ class Demo {
   readonly #options: DemoOptions;
   readonly #corpus: Corpus;
   readonly #view: JobView;
-  readonly #processes: IndexerProcesses;
+  readonly #processes: DemoProcesses;
   readonly #signal: AbortSignal;
   readonly #started = performance.now();
   #mesh: Mesh | undefined;
   #control: ControlServer | undefined;
   #web: readonly SiteServer[] = [];
-  #indexers: readonly IndexerProcess[] = [];
-  #killed: { readonly victim: IndexerProcess; readonly agent: string; readonly at: number } | undefined;
+  #indexers: readonly DemoProcess[] = [];
+  #killed: { readonly victim: DemoProcess; readonly agent: string; readonly at: number } | undefined;
   #noticedMs: number | undefined;
   #runsAgainMs: number | undefined;
   #accusations: readonly Accusation[] = [];
   #done = 0;
   #lostBatches: readonly Batch[] = [];
 
-  constructor(options: DemoOptions, corpus: Corpus, view: JobView, processes: IndexerProcesses, signal: AbortSignal) {
+  constructor(options: DemoOptions, corpus: Corpus, view: JobView, processes: DemoProcesses, signal: AbortSignal) {
     this.#options = options;
     this.#corpus = corpus;
     this.#view = view;
@@ -158,17 +158,17 @@ class Demo {
     const { indexers, paceMs } = this.#options;
     this.#view.event(`${indexers} more processes start, and join this one`);
     let joined = 0;
-    const start = async (program: IndexerProgram, i: number): Promise<IndexerProcess> => {
+    using folder = temporaryFolder();
+    const program = await prepareProgram('indexer', folder.path);
+    const start = async (i: number): Promise<DemoProcess> => {
       const zone = zones[i % zones.length] as string;
-      const settings = { mesh: name, zone, name: `process-${i + 1}`, bootstrap, paceMs };
+      const settings: IndexerSettings = { mesh: name, zone, name: `process-${i + 1}`, bootstrap, paceMs };
       const indexer = await this.#processes.start(program, settings, this.#signal);
       joined += 1;
       this.#view.progress(joined);
       return indexer;
     };
-    this.#indexers = await withIndexerProgram((program) =>
-      Promise.all(Array.from({ length: indexers }, (_, i) => start(program, i))),
-    );
+    this.#indexers = await Promise.all(Array.from({ length: indexers }, (_, i) => start(i)));
     this.#view.event(`all ${joined} have joined; the mesh starts ${joined} agents in them`);
     return mesh;
   }

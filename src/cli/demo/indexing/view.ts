@@ -1,6 +1,7 @@
 /** Displays the running job. On a terminal, it redraws the progress below the messages. Otherwise it prints lines. */
-import type { Terminal } from '../../control/shell/terminal.ts';
-import { paint } from '../../control/text.ts';
+import type { Terminal } from '../../../control/shell/terminal.ts';
+import { paint } from '../../../control/text.ts';
+import { clock } from '../clock.ts';
 
 export interface WorkerLine {
   readonly agent: string;
@@ -103,8 +104,6 @@ export class JobView {
     return `  ${sign} ${worker}  ${paint.cyan(blocks)} ${count}  ${paint.dim(now)}`;
   }
 }
-
-const clock = (): string => `${(performance.now() / 1000).toFixed(1).padStart(5)} s`;
 
 /** Shortens a path to `room` characters. Keeps its end, which is the more informative part. */
 export function endOf(path: string, room: number): string {

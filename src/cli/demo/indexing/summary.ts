@@ -1,9 +1,9 @@
 /** What the demonstration prints before it begins and after it has ended. */
 
 import { resolve } from 'node:path';
-import { printable } from '../../base/reporting/printable.ts';
-import type { Terminal } from '../../control/shell/terminal.ts';
-import { paint } from '../../control/text.ts';
+import { printable } from '../../../base/reporting/printable.ts';
+import type { Terminal } from '../../../control/shell/terminal.ts';
+import { paint } from '../../../control/text.ts';
 import type { SearchResult } from './job.ts';
 import { endOf } from './view.ts';
 

@@ -2,8 +2,9 @@
  * A process that hosts indexing agents. It joins through the coordinator's address, and the mesh decides which agents
  * run here. It exits when its parent exits.
  */
-import { type AgentContext, createMesh, isQuorateError } from '../../index.ts';
-import { capability, type IndexerReady, type IndexerSettings, kind, library } from './contract.ts';
+import { type AgentContext, createMesh, isQuorateError } from '../../../index.ts';
+import type { Started } from '../processes.ts';
+import { capability, type IndexerSettings, kind, library } from './contract.ts';
 import { Shards } from './shards.ts';
 import type { TextFile } from './term-index.ts';
 
@@ -48,4 +49,4 @@ mesh.agents.define(kind, startIndexer, {
   custom: { pid: process.pid },
   placement: { strategy: 'spread' },
 });
-process.send?.({ ready: true, node: mesh.id } satisfies IndexerReady);
+process.send?.({ node: mesh.id } satisfies Started);

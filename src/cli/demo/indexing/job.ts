@@ -3,8 +3,8 @@
  * queue if its call fails. Indexing is idempotent, so calls with an unknown outcome are retried too. If a process dies,
  * the mesh restarts its agent with the batches that it had saved.
  */
-import { isQuorateError } from '../../base/errors.ts';
-import type { AgentRecord, Mesh } from '../../index.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import type { AgentRecord, Mesh } from '../../../index.ts';
 import { capability, type IndexReply, type SearchReply } from './contract.ts';
 import type { Batch } from './corpus.ts';
 import { mergeCounts, type RankedHit, rank, type TermCounts, type TextFile } from './term-index.ts';

@@ -47,9 +47,3 @@ export interface IndexerSettings {
   /** The minimum duration of a batch, so that viewers can follow the demo. 0 means no delay. */
   readonly paceMs: number;
 }
-
-/** An indexer process sends this to its parent once it has joined the mesh and can host agents. */
-export interface IndexerReady {
-  readonly ready: true;
-  readonly node: string;
-}

@@ -1,7 +1,7 @@
 /** Reads the folder to index and cuts it into batches of about equal size. */
 import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { messageOf, QuorateError } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { TextFile } from './term-index.ts';
 
 export interface Corpus {

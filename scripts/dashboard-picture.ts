@@ -1,0 +1,51 @@
+/** `node scripts/dashboard-picture.ts` takes the README's picture: the dashboard of a mesh with the demo's agents. */
+import { join } from 'node:path';
+import { ensureNodeKey } from '../src/admin.ts';
+import { temporaryFolder } from '../src/cli/demo/program.ts';
+import { type Assistant, defineAssistant } from '../src/cli/demo/story/assistant.ts';
+import { serveServices, servicesAt } from '../src/cli/demo/story/services.ts';
+import { createMesh, type Mesh } from '../src/index.ts';
+import { dashboard } from '../src/integrations/web/dashboard.ts';
+import { serveSites } from '../src/integrations/web/sites.ts';
+import { startBrowser } from '../test/process/pages.ts';
+
+await using stack = new AsyncDisposableStack();
+const folder = stack.use(temporaryFolder()).path;
+const services = stack.use(await serveServices(0));
+const names = ['host-1', 'host-2', 'host-3'];
+const validators = await Promise.all(names.map((name) => ensureNodeKey(join(folder, name))));
+const hosts: { mesh: Mesh; assistants: Assistant }[] = [];
+for (const name of names) {
+  const mesh = await createMesh({
+    mode: 'cluster',
+    mesh: 'travel',
+    name,
+    dataDir: join(folder, name),
+    bootstrap: hosts.flatMap((host) => host.mesh.status().addresses),
+    coordination: { validators, quotaBytes: 10 * 2 ** 30 },
+    discover: false,
+    archive: false,
+  });
+  hosts.push({ mesh, assistants: defineAssistant(mesh, servicesAt(services.url, name)) });
+}
+stack.defer(async () => void (await Promise.all(hosts.map((host) => host.mesh.stop()))));
+
+const { mesh, assistants } = hosts[0] as (typeof hosts)[number];
+const users = Array.from({ length: 199 }, (_, i) => `user-${i + 1}`);
+await Promise.all(users.map((user) => assistants.get(user).setHome('Porto', { idempotencyKey: 'home' })));
+await Promise.all(users.slice(11).map((user) => mesh.agents.stop(`assistant/${user}`)));
+await assistants.get('ada').book.start('Lisbon', { idempotencyKey: 'trip-1' });
+
+const [server] = await serveSites(mesh, [await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true })]);
+stack.defer(() => server?.stop());
+const browser = stack.use(await startBrowser());
+const page = await browser.newPage({
+  viewport: { width: 1280, height: 800 },
+  colorScheme: 'dark',
+  reducedMotion: 'reduce',
+});
+await page.goto(server?.page ?? '');
+await page.getByText('188 asleep').waitFor();
+await page.getByRole('button', { name: 'Approve' }).first().click({ trial: true });
+await page.mouse.move(0, 0);
+await page.screenshot({ path: join(import.meta.dirname, '../docs/images/dashboard.png') });

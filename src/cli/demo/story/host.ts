@@ -1,0 +1,48 @@
+/** One of the demo's three processes. It is a validator, hosts the assistants, and serves clients. */
+import { once } from 'node:events';
+import { rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { ensureNodeKey } from '../../../admin.ts';
+import { serveClients } from '../../../http.ts';
+import { type AccessGrant, createMesh } from '../../../index.ts';
+import type { Started } from '../processes.ts';
+import { defineAssistant } from './assistant.ts';
+import type { HostSettings, Join, Joined } from './hosts.ts';
+import { servicesAt } from './services.ts';
+
+const { name, folder, meshName, servicesUrl } = JSON.parse(process.argv[2] ?? '') as HostSettings;
+
+/** Cleans up for a parent that was killed. */
+function leave(): never {
+  rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  process.exit();
+}
+process.once('disconnect', leave);
+const tell = (message: Started | Joined | string): unknown => process.send?.(message, (error) => error && leave());
+
+const dataDir = join(folder, name);
+tell({ node: await ensureNodeKey(dataDir) });
+const [{ validators, bootstrap }] = (await once(process, 'message')) as [Join];
+
+const mesh = await createMesh({
+  mode: 'cluster',
+  mesh: meshName,
+  name,
+  dataDir,
+  bootstrap,
+  coordination: { validators, timeoutMs: 60_000 },
+  // Keep the demo away from the user's own nodes and archive.
+  discover: false,
+  archive: false,
+});
+defineAssistant(mesh, servicesAt(servicesUrl, name));
+
+const server = createServer();
+serveClients(mesh, { server });
+await once(server.listen(0, '127.0.0.1'), 'listening');
+
+// An application would grant tokens behind its login.
+process.on('message', async (grant: AccessGrant) => tell(await mesh.access.grant(grant)));
+tell({ addresses: mesh.status().addresses, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` });

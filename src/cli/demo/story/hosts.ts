@@ -1,0 +1,67 @@
+/** The three processes of the story, as their parent sees them. The parent is no member of their mesh. */
+import type { AccessGrant, NodeId } from '../../../index.ts';
+import type { DemoProcess, DemoProcesses } from '../processes.ts';
+import type { Program } from '../program.ts';
+
+export interface Hosts {
+  /** Starts all hosts from their data directories, and resolves with their addresses for clients. */
+  start(): Promise<readonly string[]>;
+  /** Resolves with a token. All hosts must be running. */
+  grant(grant: AccessGrant): Promise<string>;
+  /** Returns the id of the process that it has killed. */
+  kill(name: string): number;
+  killAll(): Promise<void>;
+}
+
+/** A host's one argument, as JSON. */
+export interface HostSettings {
+  readonly name: string;
+  readonly meshName: string;
+  /** Has the data directories of all hosts. */
+  readonly folder: string;
+  readonly servicesUrl: string;
+}
+
+/** Sent to a host once all have told their ids. It answers with `Joined`. */
+export interface Join {
+  readonly validators: readonly NodeId[];
+  readonly bootstrap: readonly string[];
+}
+
+export interface Joined {
+  readonly addresses: readonly string[];
+  readonly url: string;
+}
+
+const names = ['host-1', 'host-2', 'host-3'] as const;
+
+export function hostsIn(
+  processes: DemoProcesses,
+  program: Program,
+  settings: Omit<HostSettings, 'name'>,
+  signal: AbortSignal,
+): Hosts {
+  let hosts = new Map<string, DemoProcess>();
+  const named = (name: string): DemoProcess => hosts.get(name) as DemoProcess;
+  return {
+    async start() {
+      const starting = names.map(
+        async (name) => [name, await processes.start(program, { ...settings, name }, signal)] as const,
+      );
+      hosts = new Map(await Promise.all(starting));
+      const validators = names.map((name) => named(name).node);
+      const joined: Joined[] = [];
+      for (const host of hosts.values()) {
+        const bootstrap = joined.flatMap(({ addresses }) => addresses);
+        joined.push(await host.ask<Joined>({ validators, bootstrap } satisfies Join));
+      }
+      return joined.map(({ url }) => url);
+    },
+    grant: (grant) => named(names[0]).ask(grant),
+    kill(name) {
+      named(name).kill();
+      return named(name).pid;
+    },
+    killAll: () => processes.kill(),
+  };
+}
