@@ -28,6 +28,10 @@ import { type OutboxStore, ownerOfOutbox, type StoredMessage } from './outbox-st
  * Milliseconds.
  */
 const rejoinMs = 2_000;
+/**
+ * The longest `keepMs` of a message in the outbox.
+ * @limit Calls
+ */
 export const maxKeepMs = 30 * 86_400_000;
 
 type Kind = 'cast' | 'task' | 'result';

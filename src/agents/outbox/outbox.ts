@@ -11,13 +11,33 @@ import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 
+/**
+ * Stores messages on disk, and sends them when their receiver can be reached. A stored message is applied, or else
+ * reported by the event `undelivered`. Messages from one node to one receiver keep their order, and an unreachable
+ * receiver does not delay the others.
+ *
+ * @remarks
+ * When a handler ends, its node stores a receipt, by which it recognises a repeated message. A handler can still run
+ * twice if:
+ * - its node dies or stops before it has stored the receipt;
+ * - its agent moves before the new host has the receipt, and only the sender finds the former host unreachable;
+ * - its answer was lost, and its node has dropped the receipt to make room for newer ones;
+ * - a node that forwards the messages of a lost device crashes, is cut off, or takes more than 10 s to finish those in
+ *   flight when it stops or the device returns. This affects one message to each receiver.
+ *
+ * An open circuit breaker or a rate limit on the sender delays a message. It never goes to a fallback agent.
+ *
+ * When a device has been away for ten minutes, another node of its zone forwards its messages. The receiver then sees
+ * `via <id of that node>` as `callerNode`, and tasks have that node as `addedBy`. The forwarder holds the zone's lock
+ * `outbox/<id of the device>`. A device that returns or restarts waits until that lock is free, whoever holds it.
+ */
 export interface Outbox {
   /**
    * Stores a message for an agent. Resolves when it is stored, which needs no link. The handler runs once, or twice if
    * its node dies before it answers. Its reply is dropped.
    *
-   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than `calls.maxMessageBytes`), `LIMIT_EXCEEDED` when the zone's
-   * storage is full, and the errors of any command to the zone's validators.
+   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than `calls.maxMessageBytes` less 8 KiB), `LIMIT_EXCEEDED`
+   * when the zone's storage is full, and the errors of any command to the zone's validators.
    *
    * @example
    * const report = await mesh.outbox.cast('head-office', { sold: 3 }, { method: 'report' });
@@ -42,6 +62,8 @@ export interface OutboxOptions {
   /**
    * How long to keep the entry, in milliseconds, up to 30 days. After that it is dropped, and the event `undelivered`
    * reports it. Default: 7 days.
+   *
+   * A clock may be wrong after a restart, so the node then tries each entry for this long again, up to an hour.
    */
   readonly keepMs?: number;
   readonly signal?: AbortSignal;
@@ -68,7 +90,16 @@ export interface OutboxEntry {
   readonly keptUntil: number;
 }
 
-/** Reports an entry that expired or was refused. */
+/**
+ * Reports an entry that expired, was refused, or whose handler threw.
+ *
+ * @remarks
+ * It also reports an unknown outcome: the agent moved before its answer arrived, and its former node does not respond.
+ * If that node is `removed` by then, the message runs on the new node instead.
+ *
+ * Other members of the zone can cancel an entry. If its owner was switched off then, it reports an unknown outcome when
+ * it restarts within an hour, and nothing after that.
+ */
 export interface Undelivered {
   readonly key: string;
   readonly to: string;

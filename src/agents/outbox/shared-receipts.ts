@@ -28,10 +28,11 @@ import { formerEntries } from './delivery-notes.ts';
 
 const prefix = 'applied ';
 /**
- * Maximum size of all receipts on one node, in bytes. It is a quarter of the node's quota, so that senders cannot
- * exhaust that. Above it, the sender that uses the most space loses its oldest receipt.
+ * A node's receipts for outbox messages, one for each pair of sender and agent: about 2,000 for one sender, and 8,000
+ * in all. Beyond it, the largest sender loses its oldest receipt, and that message can run again.
+ * @limit Calls
  */
-export const maxReceiptBytes = 1024 * 1024;
+export const maxReceiptBytes = 1024 * 1024; // A quarter of the node's quota, so that senders cannot exhaust that.
 /** Maximum size of one sender's receipts, in bytes: enough for about 2,000 agents. */
 export const maxSenderBytes = maxReceiptBytes / 4;
 /** Upper bound of an entry's size, excluding its key and value. */

@@ -60,7 +60,7 @@ export class Gatekeeper {
     const keyring = keyringAtStart(networkKey, this.#storedKeyring);
     this.#use(keyring);
     if (isRetired(keyring, networkKey))
-      logger.warn('The network key was rotated. This node uses the new one, which it has stored. Configure that one.');
+      logger.warn('The network key was rotated. This node uses its stored copy of the new one. Update networkKey.');
     network.handle(keysProtocol, { maxFrameBytes: 2 ** 19, maxInboundPerPeer: 4 }, (channel) => this.#serve(channel));
   }
 

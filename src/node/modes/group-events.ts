@@ -78,9 +78,9 @@ export function reportLastingSplit(logger: Logger, splitBrain: SplitBrain | unde
   if (splitBrain === undefined || (splitBrain.other.isBlank && !splitBrain.givesWay)) return;
   const { other, givesWay } = splitBrain;
   const outcome = givesWay
-    ? 'The group that this node follows gives way and orders nothing more: locks, votes and writes are refused here.'
-    : 'The other one gives way and orders nothing more; the group that this node follows keeps deciding.';
-  logger.error(`There are two groups of validators for '${name}'. ${outcome} 'quorate doctor' says how to join them.`, {
+    ? 'The group that this node follows now refuses locks, votes and writes.'
+    : 'The other one now refuses writes; the group that this node follows keeps working.';
+  logger.error(`There are two groups of validators for '${name}'. ${outcome} 'quorate doctor' says how to keep one.`, {
     other: other.group,
     validators: other.validators,
   });

@@ -161,7 +161,7 @@ async function openUsableSite<Custom>(
     // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
     if ((bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now') throw nowhereToKeep(error);
     logger.warn(
-      `${error.message} Until it starts with a directory that it can use, this node keeps nothing, finds no others on this machine, and decides nothing: locks, votes and shared data need validators elsewhere.`,
+      `${error.message} Until it starts with a directory that it can use, this node stores nothing, finds no others on this machine, and cannot be a validator: locks, votes and shared data need validators elsewhere.`,
     );
     return undefined;
   }

@@ -2,6 +2,10 @@
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Session } from './session.ts';
 
+/**
+ * Connected libp2p peers that are not members. A further one replaces an idle one, or is refused.
+ * @limit Nodes
+ */
 const maxGuests = 256;
 /** A guest's connection is closed when it has not been used for this long. */
 const idleGuestMs = 60_000;

@@ -35,7 +35,7 @@ export function checkNetworkKey(networkKey: string): void {
   if (/^[0-9a-f]{64}$/i.test(networkKey)) return;
   throw new QuorateError(
     'INVALID_OPTIONS',
-    'A network key must have 32 bytes, written as 64 hexadecimal digits. Make one with: openssl rand -hex 32.',
+    'A network key must have 32 bytes, written as 64 hexadecimal digits. Make one with: quorate keygen --network.',
     { option: 'networkKey', length: networkKey.length },
   );
 }

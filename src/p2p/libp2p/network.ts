@@ -35,6 +35,13 @@ import { Sessions } from './sessions.ts';
 import { knock } from './stock-transports.ts';
 import { Streams } from './streams.ts';
 
+/**
+ * Connections of a node. A validator has one to every member. A further one is refused, unless a silent one can be
+ * dropped.
+ * @limit Nodes
+ */
+const maxConnections = 1_024;
+
 export class Libp2pNetwork implements Network {
   readonly self: NodeId;
   readonly #options: Libp2pNetworkOptions;
@@ -340,13 +347,12 @@ export class Libp2pNetwork implements Network {
 
   #newSessions(): Sessions {
     const events = this.#events;
-    const { maxConnections = 1_024 } = this.#options;
     return new Sessions({
       self: this.self,
       clock: this.#clock,
       mine: helloOf(this.#options),
       keys: () => this.#keys,
-      maxPeers: maxConnections,
+      maxPeers: this.#options.maxConnections ?? maxConnections,
       isUsed: (session) => this.#streams.isUsed(session) || this.#connections.isUsed(session),
       denial: (peer) => this.#denial(peer),
       reportError: (error, where) => this.#reportError(error, where),

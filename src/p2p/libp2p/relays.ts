@@ -37,7 +37,10 @@ import type { Sessions } from './sessions.ts';
 /** `relayProtocol` runs from the requesting node to the relay, and `visitProtocol` from the relay to the target. */
 const relayProtocol = '/quorate/relay/1';
 const visitProtocol = '/quorate/visit/1';
-/** The most connections through one relay in each direction. Each is a stream of the connection to the relay. */
+/**
+ * Connections of a node through one relay, in each direction. Further ones are refused.
+ * @limit Nodes
+ */
 const maxRelayed = 32;
 const limits = { maxFrameBytes: maxRelayedFrameBytes, maxInboundPerPeer: maxRelayed };
 /** A node keeps two relays, so that it stays reachable while it replaces one. */

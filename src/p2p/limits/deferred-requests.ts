@@ -10,8 +10,16 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { InboundBudget } from './inbound-budget.ts';
 
-/** An honest node sends a read and a subscription for each of its agents at once. */
+/**
+ * Requests of one node that wait at a busy validator, such as a read for each of its agents. Further ones are
+ * dropped, and sent again until their `timeoutMs`.
+ * @limit Nodes
+ */
 const maxDeferred = 2_048;
+/**
+ * The total size of one node's requests that wait at a busy validator. To add many tasks, pass a list to one `add`.
+ * @limit Nodes
+ */
 const maxDeferredBytes = 1 << 20;
 const deferMs = 4;
 /** The spare time of one turn, in milliseconds. */

@@ -57,6 +57,12 @@ export interface ValidatorChangeOptions extends OrderingOptions {
  * A change rejects with `NOT_PERMITTED` on a node that is not a validator, or for a node that cannot hold the state,
  * with `TIMED_OUT` if the copy is not done in time, with `INVALID_ARGUMENT` if the new set is
  * not valid, and with the errors of any command.
+ *
+ * @remarks
+ * After a timeout, the new node goes on copying for two minutes, so call again. A state below 2 MiB is copied after the
+ * change. A node without a data directory can then be added although it never votes, and must be replaced.
+ *
+ * A change takes effect up to a few hundred batches after the last vote, even in an idle mesh, and starts a new epoch.
  */
 export interface Validators {
   /** Returns the latest set that this node has a proof of. Throws `NO_VALIDATORS` while none is known. */
@@ -64,6 +70,10 @@ export interface Validators {
   /** Asks each validator for its state. One that does not answer within `timeoutMs` (default 1,000) has no `health`. */
   health(options?: OrderingOptions): Promise<readonly ValidatorHealth[]>;
   add(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
+  /**
+   * Waits until a quorum of the remaining validators has checked and repaired its copy of every large value. Keep the
+   * removed validator's log, in case you add it again.
+   */
   remove(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   replace(node: NodeId, by: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   /**
@@ -72,6 +82,13 @@ export interface Validators {
    *
    * `group` is a group's id, or at least its first 8 digits. Resolves with the whole id. Rejects with `INVALID_ARGUMENT`
    * if no such group is present, and with `NOT_PERMITTED` if the options of this node name another one.
+   *
+   * @remarks
+   * Until you choose, writes to one of the groups fail with `REJECTED` (`two-groups`). Repeat the call on validators
+   * that were added by hand, and on nodes that were away. It also serves a node whose own validators are gone.
+   *
+   * A validator keeps the log of its former group. To go back, restart that group's validators with its id in
+   * `coordination.group`.
    */
   follow(group: string, options?: OrderingOptions): Promise<string>;
 }

@@ -62,10 +62,20 @@ export const defaultParameters: GroupParameters = {
   maxRequestBytes: 256 << 10,
   maxCommands: 1024,
   maxResultBytes: 256 << 10,
+  /**
+   * Nodes whose requests the validators remember. The least recently active one is forgotten, and its running
+   * operations end with `UNKNOWN_OUTCOME`.
+   * @limit Nodes
+   */
   maxSessions: 4096,
   sessionWindow: 32,
   maxSessionBytes: 512 << 10,
   chunkBytes: 64 << 10,
+  /**
+   * The state that validators keep in memory, which excludes tasks, runs, maps and saved states. Beyond it, they all
+   * stop with `VALIDATOR_FAILED`, and you must start a new mesh under another name.
+   * @limit Storage
+   */
   maxStateBytes: 256 << 20,
 };
 

@@ -17,7 +17,10 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 
-/** More validators than this are refused: every batch costs n² messages and a certificate n signatures. */
+/**
+ * Validators of a mesh. More are refused, because the messages for each write grow with the square of their number.
+ * @limit Nodes
+ */
 export const maxValidators = 64;
 
 /** Returns the number of votes that make a decision. Any two quorums share at least one honest replica. */

@@ -3,8 +3,15 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { MachineEvent } from '../machine/machine.ts';
 import type { GroupFrame } from './frames.ts';
 
-/** The most topics per peer. A node whose 1,000 agents each wait for a different lock needs 1,000. */
+/**
+ * Locks, queues and other things whose changes one node watches. It polls for further ones every 2 s.
+ * @limit Nodes
+ */
 const maxTopicsPerPeer = 4_096;
+/**
+ * Nodes that a validator notifies of changes. Further ones poll every 2 s.
+ * @limit Nodes
+ */
 const maxPeers = 4_096;
 
 export class EventServer {

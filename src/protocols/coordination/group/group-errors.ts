@@ -10,7 +10,7 @@ export function twoGroups(name: string, { own, other }: SplitBrain, isNamed: boo
   const first = isNamed ? 'start this node again without coordination.validators (--validators), and ' : '';
   return new QuorateError(
     'REJECTED',
-    `There are two groups of validators for '${name}'. The one that this node follows, ${own.slice(0, 8)}, gives way to ${other.group.slice(0, 8)} and orders nothing more; what it holds can be read. 'quorate doctor' names the hosts of both groups, and says how to keep either. To give this one up, ${first}run: quorate validators follow ${other.group.slice(0, 8)}`,
+    `There are two groups of validators for '${name}'. The one that this node follows, ${own.slice(0, 8)}, gives way to ${other.group.slice(0, 8)} and refuses writes; its data can still be read. 'quorate doctor' names the hosts of both groups, and says how to keep either. To give this one up, ${first}run: quorate validators follow ${other.group.slice(0, 8)}`,
     { reason: 'two-groups', group: own, other: other.group, validators: other.validators },
   );
 }
