@@ -163,7 +163,8 @@ test('a node is not ready while its agents load, and can be stopped meanwhile', 
 
 test('systemd starts a node with the file of settings that docs/operations/deploy.md shows', async () => {
   const unit = read('deploy/quorate.service');
-  const settings = /^```ini \/etc\/quorate\/node.env\n([\s\S]*?)^```$/m.exec(read('docs/operations/deploy.md'))?.[1] ?? '';
+  const settings =
+    /^```ini \/etc\/quorate\/node.env\n([\s\S]*?)^```$/m.exec(read('docs/operations/deploy.md'))?.[1] ?? '';
   const variables = new Map(settings.split('\n').map((line) => line.split(/=(.*)/) as [string, string]));
   const line = /^ExecStart=\/usr\/bin\/env quorate (.*)$/m.exec(unit)?.[1] ?? '';
   // As systemd does it: `${NAME}` is one word, and `$NAME` as many as there are.
