@@ -42,7 +42,7 @@ export function connect(addresses: string | URL | readonly (string | URL)[], opt
   const connection = new Connection(urls, token);
   const requests = new Requests(connection, offlineMs);
   const close = (): void =>
-    connection.close(new QuorateError('STOPPED', 'This client is closed. Connect another.', { reason: 'closed' }));
+    connection.close(new QuorateError('STOPPED', 'This client is closed. Create a new one.', { reason: 'closed' }));
   return {
     get status() {
       return connection.status;

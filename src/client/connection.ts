@@ -196,7 +196,7 @@ export class Connection {
     // Each subject has its own keys, so what is sent again would happen twice.
     if (this.terms !== undefined && this.terms.subject !== terms.subject) {
       this.close(
-        new QuorateError('NOT_PERMITTED', 'The new token has another subject. Connect anew for it.', {
+        new QuorateError('NOT_PERMITTED', 'The new token has another subject. Open a new connection.', {
           reason: 'subject',
         }),
       );

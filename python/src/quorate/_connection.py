@@ -145,7 +145,9 @@ class Connection:
             # Each subject has its own keys, so what is sent again would happen twice.
             if self.line and self.line.terms.get("subject") != first.get("subject"):
                 self._end(
-                    NotPermittedError("The new token has another subject. Connect anew for it.", {"reason": "subject"})
+                    NotPermittedError(
+                        "The new token has another subject. Open a new connection.", {"reason": "subject"}
+                    )
                 )
                 raise self.error
             return await self._use(Line(socket, first))

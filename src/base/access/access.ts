@@ -158,11 +158,20 @@ export interface Access {
    * Votes to exclude a member for good, by its id, and to remove it from the validators. Call it on a quorum of the
    * validators, or with `changes: 'trust'` on one. Its holder can make a new id, so rotate the network key next.
    * `force` goes on although some members are too old to follow.
+   *
+   * @remarks
+   * Nodes that were away learn of it from the validators. The excluded node stops with `NOT_ALLOWED`, and the tokens
+   * that it signed end. Removing a validator can lower `f`; in a hybrid zone it counts as down. A validator that
+   * restarts before the decision must vote again.
    */
   exclude(node: string, options?: { readonly force?: boolean }): Promise<{ readonly state: 'voted' | 'decided' }>;
   /**
    * Votes, like `exclude`, for a new network key of 64 hex digits. The deciding call gives it to all running members
    * (`nodes`), and resolves when the former key admits nobody. Those that have `missed` it must be started with it.
+   *
+   * @remarks
+   * A node that restarts with the former key takes the new one from its data directory, and warns. Rejects with
+   * `WRONG_VERSION` while a member is too old to follow.
    */
   rotateNetworkKey(key: string): Promise<{
     readonly state: 'voted' | 'decided';

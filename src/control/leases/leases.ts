@@ -9,7 +9,18 @@ import type { Mesh } from '../../node/mesh.ts';
 import { act, type LeaseRequest, leaseLost, type Renewal, readLeaseId } from './lease.ts';
 import { type Bounds, LeaseTable } from './lease-table.ts';
 
-const bounds: Bounds = { leases: 10_000, bytes: 256 * 1024 * 1024 };
+/**
+ * Leases that a node gives to clients, including requests that wait for one. More are refused with `LIMIT_EXCEEDED`.
+ * The node remembers as many leases that have ended.
+ * @limit Clients and HTTP
+ */
+const maxLeases = 10_000;
+/**
+ * The input of all tasks that clients have leased from one node. Further leases are refused with `LIMIT_EXCEEDED`.
+ * @limit Clients and HTTP
+ */
+const maxInputBytes = 256 * 1024 * 1024;
+const bounds: Bounds = { leases: maxLeases, bytes: maxInputBytes };
 /** How long a request waits for news of a node whose table has only just started. */
 const newsMs = 3_000;
 

@@ -125,7 +125,7 @@ class A2aServer {
       );
     if (isForCard) return atOnce(this.#answerCard(request, cursor, agent));
     if (this.#stopping.signal.aborted || this.#open.size >= maxRequests) {
-      const text = 'This server takes no more requests now. Try again, or try another node.';
+      const text = 'This server cannot take more requests now. Try again, or try another node.';
       return atOnce(refusal(503, text, { 'retry-after': '1' }));
     }
     grant?.throwIfAborted();

@@ -17,7 +17,11 @@ export interface Turn {
   readonly attempts: number;
 }
 
-const maxOutputLength = 64 * 2 ** 20;
+/**
+ * What an agent produces for one A2A message. Beyond that, the task fails.
+ * @limit Clients and HTTP
+ */
+const maxOutputBytes = 64 * 2 ** 20;
 /** How long an agent may be absent or overloaded. One whose node has died needs some seconds to start elsewhere. */
 const retryForMs = 30_000;
 
@@ -145,8 +149,7 @@ class Outputs {
       this.#lastChunk = output;
     }
     this.#length += JSON.stringify(output).length;
-    if (this.#length > maxOutputLength)
-      throw new RangeError('The agent has produced more than 64 MiB for one message.');
+    if (this.#length > maxOutputBytes) throw new RangeError('The agent has produced more than 64 MiB for one message.');
     this.#waiting.push(output);
     this.#timer ??= setTimeout(() => this.#send(), 10);
     if (this.hasFailed || this.#length - this.#storedLength > 2 ** 18) await this.flush();

@@ -2,7 +2,7 @@
 
 /** The cause stays on the server: it may hold what users must not see. */
 export const incomplete = { type: 'error', errorText: 'The answer is incomplete. Please ask again.' } as const;
-export const rewritten = { type: 'error', errorText: 'The answer was begun again. Please reload the page.' } as const;
+export const rewritten = { type: 'error', errorText: 'The answer was restarted. Please reload the page.' } as const;
 
 /** `left` aborts when the reader has gone, which a generator that waits would not notice. */
 export type Source<T> = (left: AbortSignal) => AsyncGenerator<T, void>;

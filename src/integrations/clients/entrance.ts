@@ -102,7 +102,7 @@ export class Entrance {
     try {
       const client = await authenticate(mesh, authorizationOf(request, protocol), settings.token);
       if (this.#lines.size >= settings.maxConnections) {
-        const detail = 'This node has as many clients as it takes. Try another, or try again later.';
+        const detail = 'This node has too many connections. Try another node, or try again later.';
         throw refusal(429, 'RATE_LIMITED', detail, { limit: 'maxConnections', retryAfterMs: 1_000 });
       }
       if (socket.destroyed) return;

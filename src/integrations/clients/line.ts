@@ -135,7 +135,7 @@ export class Line {
   async renew(token: string): Promise<void> {
     const client = await authenticate(this.#parts.mesh, `Bearer ${token}`, this.#parts.settings.token);
     if (client?.subject !== this.client?.subject)
-      throw refusal(403, 'NOT_PERMITTED', 'The new token has another subject. Connect anew for it.', {
+      throw refusal(403, 'NOT_PERMITTED', 'The new token has another subject. Open a new connection.', {
         reason: 'subject',
       });
     if (this.#isOpen) this.#follow(client);
