@@ -33,14 +33,16 @@ stack.defer(async () => void (await Promise.all(hosts.map((host) => host.mesh.st
 const { mesh, assistants } = hosts[0] as (typeof hosts)[number];
 const users = Array.from({ length: 199 }, (_, i) => `user-${i + 1}`);
 await Promise.all(users.map((user) => assistants.get(user).setHome('Porto', { idempotencyKey: 'home' })));
+// Those calls would push the agents out of the picture.
+await Promise.all(users.map((user) => assistants.get(user).setHome.attach('home').delete()));
 await Promise.all(users.slice(11).map((user) => mesh.agents.stop(`assistant/${user}`)));
-await assistants.get('ada').book.start('Lisbon', { idempotencyKey: 'trip-1' });
+await assistants.get('ada').book.start('Lisbon', { idempotencyKey: 'trip' });
 
 const [server] = await serveSites(mesh, [await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true })]);
 stack.defer(() => server?.stop());
 const browser = stack.use(await startBrowser());
 const page = await browser.newPage({
-  viewport: { width: 1280, height: 800 },
+  viewport: { width: 1280, height: 850 },
   colorScheme: 'dark',
   reducedMotion: 'reduce',
 });
