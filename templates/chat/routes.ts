@@ -17,6 +17,7 @@ const { outputFiles } = await build({
   minify: process.env.NODE_ENV === 'production',
   format: 'esm',
   jsx: 'automatic',
+  logLevel: 'error',
   write: false,
 });
 

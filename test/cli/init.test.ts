@@ -20,7 +20,7 @@ it.each([
   ['聊天', 'my-app'],
   ['quorate', 'quorate-app'],
   ['2026', '2026-app'],
-  ['a'.repeat(200), 'a'.repeat(60)],
+  ['a'.repeat(65), 'a'.repeat(60)],
 ])('makes a name for a package and a mesh of %s', (folder, name) => {
   expect(projectName(join('parent', folder))).toBe(name);
 });

@@ -39,7 +39,8 @@ export const init = command({
     const texts = projectFiles(template, name);
     const files = [...texts.keys(), tarball].sort();
     refuseExisting(folder, files);
-    const packed = await packSelf(interrupted, () => json || terminal.err('Building Quorate from its sources…\n'));
+    if (!json) terminal.err('Packing this copy of Quorate for the project…\n');
+    const packed = await packSelf(interrupted);
     writeProject(folder, [...texts, [tarball, packed]]);
 
     const enter = relative('.', folder) === '' ? [] : [`cd ${quote(typed.replace(/^-/, './-'))}`];

@@ -11,11 +11,8 @@ const isSource = import.meta.url.endsWith('.ts');
 /** In the build, this code is in a chunk directly in dist. */
 export const packageRoot = join(import.meta.dirname, isSource ? '../../..' : '..');
 
-export async function packSelf(signal: AbortSignal, onBuild: () => void): Promise<Uint8Array> {
-  if (isSource) {
-    onBuild();
-    await npm(['run', 'build'], packageRoot, signal);
-  }
+export async function packSelf(signal: AbortSignal): Promise<Uint8Array> {
+  if (isSource) await npm(['run', 'build'], packageRoot, signal);
   // A copy without scripts is packed: npm 10 runs `prepare` despite --ignore-scripts, and only a clone has its file.
   const { scripts: _scripts, ...manifest } = JSON.parse(readFileSync(join(packageRoot, 'package.json'), 'utf8'));
   const copy = mkdtempSync(join(tmpdir(), 'quorate-init-'));
