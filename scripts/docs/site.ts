@@ -2,14 +2,16 @@
  * `npm run docs [FOLDER]` builds a searchable site from the documents and the comments of the public API.
  * docs/README.md and PROTOCOL.md define the order of the pages.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { Application, Converter, DocumentReflection, IndexEvent } from 'typedoc';
+import { Application, Converter, DocumentReflection, IndexEvent, type Reflection } from 'typedoc';
+import { linkToApi } from './api-links.ts';
+import { deadLinks } from './dead-links.ts';
 
 const root = join(import.meta.dirname, '../..');
 const out = process.argv[2] ?? join(root, 'site');
 
-/** The kind of each page: tutorial, how-to, operations, concept or reference. */
+/** The section of the index in which each page is listed. */
 const index = join(root, 'docs/README.md');
 const kinds = new Map([[index, 'Overview']]);
 for (const section of readFileSync(index, 'utf8').split(/^## /m).slice(1)) {
@@ -67,6 +69,8 @@ const app = await Application.bootstrap({
   readme: join(root, 'README.md'),
   projectDocuments: [...kinds.keys()],
   out,
+  customCss: join(import.meta.dirname, 'site.css'),
+  customJs: join(import.meta.dirname, 'site.js'),
   disableSources: true, // Links to the sources would depend on the remote of the checkout.
   logLevel: 'Warn',
   groupOrder: [...new Set(kinds.values())],
@@ -75,7 +79,7 @@ const app = await Application.bootstrap({
   sort: ['documents-first'],
   navigation: { includeGroups: true },
   headings: { readme: false },
-  highlightLanguages: ['python', 'ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'html'],
+  highlightLanguages: ['python', 'ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'yaml', 'html'],
   ignoredHighlightLanguages: ['hex', 'mermaid'],
   markdownItLoader: keepCodeInHeadings,
   searchInComments: true,
@@ -88,6 +92,10 @@ app.converter.on(Converter.EVENT_CREATE_DOCUMENT, (_, page) => {
   page.frontmatter['group'] = kinds.get(file);
   if (file.endsWith('/errors.md')) addSections(page);
 });
+const declarations = new Map<Reflection, string>();
+app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, declared) => {
+  declarations.set(declared, context.getSymbolFromReflection(declared)?.declarations?.[0]?.getSourceFile().fileName ?? '');
+});
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
   for (const module of project.children ?? [])
     module.name = module.name === 'index' ? 'quorate' : `quorate/${module.name}`;
@@ -97,6 +105,10 @@ app.renderer.on(IndexEvent.PREPARE_INDEX, (event) => {
 });
 const project = await app.convert();
 if (project === undefined) process.exit(1);
+for (const page of project.documents ?? [])
+  for (const name of linkToApi(page, declarations)) app.logger.error(`'${page.name}' links to ${name}, which is not exported.`);
 await app.generateOutputs(project);
+copyFileSync(new URL(import.meta.resolve('@mermaid-js/tiny')), join(out, 'assets/mermaid.js'));
+for (const link of deadLinks(out)) app.logger.error(`Dead link in ${link}`);
 console.log(`The site is in ${relative(process.cwd(), out)}: open index.html there.`);
 process.exitCode = app.logger.hasErrors() || app.logger.hasWarnings() ? 1 : 0;
