@@ -134,7 +134,7 @@ describe('the indexing job', () => {
     ['SIGINT', { code: 130, signal: null }],
     ['SIGKILL', { code: null, signal: 'SIGKILL' }],
   ] as const)('leaves no process behind after %s', async (signal, outcome) => {
-    const run = new QuorateProcess(['demo', texts, '--pace', '2000'], runtime);
+    const run = new QuorateProcess(['demo', texts, '--pace', '2000'], runtime, { TMPDIR: folder });
     await run.line((line) => (line.includes('have joined') ? true : undefined));
     run.kill(signal);
     expect(await run.ended).toMatchObject(outcome);

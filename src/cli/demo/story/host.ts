@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { flushCompileCache } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { ensureNodeKey } from '../../../admin.ts';
@@ -38,6 +39,7 @@ const mesh = await createMesh({
   archive: false,
 });
 defineAssistant(mesh, servicesAt(servicesUrl, name));
+flushCompileCache(); // For the next host. Node.js would write it at the exit, but this process gets killed.
 
 const server = createServer();
 serveClients(mesh, { server });

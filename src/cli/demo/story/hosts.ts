@@ -50,12 +50,11 @@ export function hostsIn(
       );
       hosts = new Map(await Promise.all(starting));
       const validators = names.map((name) => named(name).node);
-      const joined: Joined[] = [];
-      for (const host of hosts.values()) {
-        const bootstrap = joined.flatMap(({ addresses }) => addresses);
-        joined.push(await host.ask<Joined>({ validators, bootstrap } satisfies Join));
-      }
-      return joined.map(({ url }) => url);
+      const join = (name: string, bootstrap: readonly string[]): Promise<Joined> =>
+        named(name).ask({ validators, bootstrap } satisfies Join);
+      const first = await join(names[0], []);
+      const others = await Promise.all(names.slice(1).map((name) => join(name, first.addresses)));
+      return [first, ...others].map(({ url }) => url);
     },
     grant: (grant) => named(names[0]).ask(grant),
     kill(name) {

@@ -11,7 +11,7 @@ import { Narrator } from './narrator.ts';
 import { serveServices } from './services.ts';
 import { tellStory } from './story.ts';
 
-const users = 200;
+const users = 100;
 const wordMs = 40;
 
 /** Resolves with the exit code. Rejects if it is interrupted. */
