@@ -12,6 +12,7 @@ export { type ControlOptions, type ControlServer, serveControl } from './control
 export {
   type BackupOptions,
   backupDataDir,
+  meshOfBackup,
   type RestoredNode,
   type RestoreOptions,
   restoreDataDir,
@@ -27,6 +28,7 @@ export { checkStoredFiles } from './node/backup/stored-files.ts';
 export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
 export { vacantDataDir } from './node/site/vacant-data-dir.ts';
+export { validatorDataDir } from './node/site/validator-data-dir.ts';
 export type {
   ArchiveHealth,
   AwaitedCandidate,

@@ -119,7 +119,7 @@ const wrapping = { minWidthToWrap: 20 };
 /** Builds the program. It calls `exit` with the exit code of the command that it has run. */
 export function createProgram({ terminal, interrupted }: Shell, exit: (code: number) => void): Command {
   const program = new Command('quorate')
-    .addHelpText('before', 'Agents that find each other, share state and agree, with no server.')
+    .addHelpText('before', 'Durable agents, with no server or database to run.')
     .version(describeVersion({ version, commit: currentCommit(), formats }))
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError('(add --help for usage)')

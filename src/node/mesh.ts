@@ -163,12 +163,16 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
   /**
    * Moves the agents of `mesh.agents` and their state from this node to other nodes, as `stop` does. Calls wait during
    * the move, and none is lost. Resolves when the agents are running on their new nodes. An agent that no other node
-   * can run waits until one can.
+   * can run waits until one can. The node stays in the mesh, and gets no new agents until it restarts. Calls that it
+   * only relays for other nodes are not protected.
    */
   drain(): Promise<void>;
   /**
    * Leaves the mesh. The node first waits up to 5 s for running tasks and workflow steps. It then rejects new calls,
    * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
+   *
+   * Before all that, it moves its agents as `drain` does. With an archive, it waits up to 5 s for its changes to get
+   * there, so a script should call it before it exits.
    *
    * Idempotent. Resolves when everything is closed.
    */

@@ -1,7 +1,7 @@
 /** `quorate backup` copies a node's data into a file. `quorate recover` continues a mesh that has lost its validators. */
 import type { RecoveredNode } from '../../admin.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, flag, option, requiredOption, text, words } from '../../control/field.ts';
+import { argument, flag, option, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { quote, type StorageFacts, storageWords, upWords } from '../../control/shell/join-line.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
@@ -18,7 +18,11 @@ export const backup = command({
   summary: "back up a node's data to a file",
   input: {
     file: argument('<file>', 'the file to create; it will contain the private key of the node', text),
-    dataDir: option('--data-dir <dir>', 'the data directory to back up (default: that of the running node)', text),
+    dataDir: option(
+      '--data-dir <dir>',
+      "the data directory to back up (default: that of this machine's validator)",
+      text,
+    ),
     incomplete: option(
       '--incomplete',
       'continue even if some large values, saved states or documents are missing or unreadable',
@@ -27,8 +31,10 @@ export const backup = command({
     encryptionKeyFile,
   },
   async run({ file, dataDir, incomplete, encryptionKeyFile: keyFile }, { terminal, json, node }) {
-    const path = dataDir ?? (await askDataDir(node));
-    const { backupDataDir } = await import('../../admin.ts');
+    const { backupDataDir, validatorDataDir } = await import('../../admin.ts');
+    const own = dataDir ?? (await askDataDir(node));
+    const ofValidator = await validatorDataDir(own);
+    const path = dataDir === undefined && node === undefined ? (ofValidator ?? own) : own;
     const losses: string[] = [];
     let coldValues: number | undefined;
     const onCold = (count: number): void => {
@@ -40,10 +46,16 @@ export const backup = command({
       ...(incomplete && { onLoss: (what) => losses.push(what) }),
     });
     const lines = [`Backed up ${path} to ${file}. Keep it secret.`, ...losses.map(lossLine)];
+    const lacksState = path !== ofValidator;
+    if (lacksState) {
+      const next =
+        ofValidator === undefined ? "one that 'quorate validators' lists" : `--data-dir ${quote(ofValidator)}`;
+      lines.push(`This node is not a validator, so the file cannot bring back the mesh. For that, back up ${next}.`);
+    }
     if (coldValues !== undefined)
       lines.push(`It needs the archive too, which has ${plural(coldValues, 'cold value')}.`);
     terminal.out(
-      `${json ? toJson({ file, dataDir: path, ...(coldValues && { coldValues }), ...(incomplete && { losses }) }) : lines.join('\n')}\n`,
+      `${json ? toJson({ file, dataDir: path, ...(lacksState && { validator: false }), ...(coldValues && { coldValues }), ...(incomplete && { losses }) }) : lines.join('\n')}\n`,
     );
     return exitCodes.ok;
   },
@@ -52,7 +64,7 @@ export const backup = command({
 const lossLine = (what: string): string => `It is incomplete: ${what}.`;
 
 async function askDataDir(node: string | undefined): Promise<string> {
-  const { client } = await chooseNode(node, { mustBeNamed: true });
+  const { client } = await chooseNode(node, { mustBeNamed: node !== undefined });
   try {
     const { dataDir, name } = (await client.request('status')) as { readonly dataDir?: string; readonly name: string };
     if (dataDir !== undefined) return dataDir;
@@ -78,19 +90,30 @@ export const recover = command({
   name: 'recover',
   summary: 'rebuild a mesh from one validator after the others are lost',
   input: {
-    dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
+    dataDir: option(
+      '--data-dir <dir>',
+      "a stopped validator's directory, or with --backup a new one (default: the usual place)",
+      text,
+    ),
     backup: option('--backup <file>', "a file from 'quorate backup'; '-' reads standard input", text),
     load: machineModules,
     encryptionKeyFile,
   },
   isOffline: true,
   async run(options, { terminal, interrupted, json }) {
-    const { dataDir, backup: file } = options;
-    const { recoverDataDir } = await import('../../admin.ts');
+    const { dataDir: named, backup: file } = options;
+    if (named === undefined && file === undefined)
+      throw new QuorateError('INVALID_ARGUMENT', 'Say what to recover from: --backup FILE, or --data-dir DIR.');
+    const { meshOfBackup, recoverDataDir, vacantDataDir } = await import('../../admin.ts');
     const settings = { machines: await machinesIn(options.load), ...keyIn(options.encryptionKeyFile) };
-    const recovered = await (file === undefined
-      ? recoverDataDir(dataDir, settings)
-      : asFile(file, { terminal, interrupted }, (path) => recoverDataDir(dataDir, { ...settings, backup: path })));
+    const recoverFrom = async (path?: string): Promise<[string, RecoveredNode]> => {
+      const names = named !== undefined || path === undefined ? undefined : await meshOfBackup(path, settings);
+      const target = named ?? (await vacantDataDir(names?.mesh, names?.zone));
+      return [target, await recoverDataDir(target, { ...settings, ...(path !== undefined && { backup: path }) })];
+    };
+    const [dataDir, recovered] = await (file === undefined
+      ? recoverFrom()
+      : asFile(file, { terminal, interrupted }, recoverFrom));
     const { id, mesh, zone, group, asOf, losses } = recovered;
     const lines = [
       ...describeRecovery(dataDir, recovered, options),
@@ -113,7 +136,7 @@ export function describeRecovery(dataDir: string, node: RecoveredNode, flags: St
   return [
     `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
     ...losses.map(lossLine),
-    `Start it first, with its usual addresses and keys: ${startLine(node, flags)}`,
+    `Start it first, with its usual addresses and keys. Run your application, or: ${startLine(node, flags)}`,
   ];
 }
 

@@ -69,7 +69,10 @@ async function fromFile(options: Options, { terminal, interrupted, json }: Comma
   if (file === undefined || file.startsWith('s3://')) throw wrong('Name a backup file, or an archive with --from.');
   const stray = Object.keys(ofArchive).find((name) => options[name as keyof Options] !== undefined);
   if (stray !== undefined) throw wrong(`--${stray} is for an archive, and needs --from in place of the file.`);
-  if (dataDir === undefined) throw wrong('A backup file needs the directory to create: add --data-dir DIR.');
+  if (dataDir === undefined)
+    throw wrong(
+      "To bring back the whole mesh from a file, run 'quorate recover --backup FILE'. To restore a single node, add --data-dir DIR.",
+    );
   const { restoreDataDir } = await import('../../admin.ts');
   const { id, mesh, zone } = await asFile(file, { terminal, interrupted }, (path) =>
     restoreDataDir(path, dataDir, { ...given({ validator }), ...keyIn(keyFile) }),

@@ -75,7 +75,7 @@ export async function chooseGroup(stores: ArchiveStores, { at, mesh, group }: Wa
   if (latest.length > 1) {
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      `Several meshes have written to ${location}: ${listed}. Choose one with --group.`,
+      `Several groups of validators have written to ${location}: ${listed}. Choose one with --group.`,
       { location },
     );
   }

@@ -114,6 +114,13 @@ export async function backupDataDir(dataDir: string, file: string, options: Back
   if (count > 0) options.onCold?.(count);
 }
 
+/** Returns the mesh and zone of the node in a backup file, for `vacantDataDir`. */
+export async function meshOfBackup(file: string, options: EncryptionOptions = {}): Promise<Omit<RestoredNode, 'id'>> {
+  await using backup = await openBackup(file, readEncryptionKeys(options.encryptionKey));
+  const [mesh, zone] = groupInFiles(backup.files, memoryFile)?.name.split('/') ?? [];
+  return { mesh, zone };
+}
+
 function refuseLoss(what: string): never {
   const message = `The backup was not written: ${what}. Back up another validator, or try again when this node has fetched what it lacks. To back up the rest, add --incomplete (onLoss).`;
   throw new QuorateError('DATA_DIR_UNUSABLE', message, { reason: 'incomplete' });
