@@ -439,6 +439,11 @@ export interface Agents {
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
   list(): readonly AgentStatus[];
+  /** Returns the agent for a key, typed by what `define` returns in its host: `get<typeof accounts>('account', key)`. */
+  get<Kind extends Pick<AgentKind<unknown>, 'name' | 'get' | 'watch'> = never>(
+    kind: [Kind] extends [never] ? never : 0 extends 1 & Kind ? never : string,
+    key: string,
+  ): ReturnType<Kind['get']>;
   /**
    * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the
    * next call after it has ended. With the placement `{ strategy: 'keyed' }`, it stays on its node when other nodes
