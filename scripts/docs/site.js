@@ -13,7 +13,10 @@ for (const python of document.querySelectorAll('pre:has(> code.ts) + pre:has(> c
   const bar = Object.assign(document.createElement('div'), { className: 'languages' });
   const typescript = python.previousElementSibling;
   typescript.before(bar);
-  for (const [language, program] of [['TypeScript', typescript], ['Python', python]]) {
+  for (const [language, program] of [
+    ['TypeScript', typescript],
+    ['Python', python],
+  ]) {
     const button = Object.assign(document.createElement('button'), { textContent: language });
     button.addEventListener('click', () => show(language));
     bar.append(button);

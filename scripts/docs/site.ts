@@ -94,7 +94,10 @@ app.converter.on(Converter.EVENT_CREATE_DOCUMENT, (_, page) => {
 });
 const declarations = new Map<Reflection, string>();
 app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, declared) => {
-  declarations.set(declared, context.getSymbolFromReflection(declared)?.declarations?.[0]?.getSourceFile().fileName ?? '');
+  declarations.set(
+    declared,
+    context.getSymbolFromReflection(declared)?.declarations?.[0]?.getSourceFile().fileName ?? '',
+  );
 });
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
   for (const module of project.children ?? [])
@@ -106,7 +109,8 @@ app.renderer.on(IndexEvent.PREPARE_INDEX, (event) => {
 const project = await app.convert();
 if (project === undefined) process.exit(1);
 for (const page of project.documents ?? [])
-  for (const name of linkToApi(page, declarations)) app.logger.error(`'${page.name}' links to ${name}, which is not exported.`);
+  for (const name of linkToApi(page, declarations))
+    app.logger.error(`'${page.name}' links to ${name}, which is not exported.`);
 await app.generateOutputs(project);
 copyFileSync(new URL(import.meta.resolve('@mermaid-js/tiny')), join(out, 'assets/mermaid.js'));
 for (const link of deadLinks(out)) app.logger.error(`Dead link in ${link}`);

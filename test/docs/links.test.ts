@@ -43,7 +43,9 @@ describe.each(documents)('%s', (document) => {
 
 test('docs/README.md lists every page', () => {
   const index = read('docs/README.md');
-  const pages = find('docs/*.md', 'docs/{guide,operations,reference,contributing}/*.md').filter((name) => name !== 'docs/README.md');
+  const pages = find('docs/*.md', 'docs/{guide,operations,reference,contributing}/*.md').filter(
+    (name) => name !== 'docs/README.md',
+  );
   expect(pages.filter((name) => !index.includes(`](${name.slice('docs/'.length)})`))).toEqual([]);
 });
 
@@ -53,7 +55,8 @@ test('PROTOCOL.md lists every page of the protocol', () => {
 });
 
 test('the index of docs/contributing/internals.md names files that exist', () => {
-  const table = read('docs/contributing/internals.md').split('## If you want to change X, open Y')[1]?.split('\n## ')[0] ?? '';
+  const table =
+    read('docs/contributing/internals.md').split('## If you want to change X, open Y')[1]?.split('\n## ')[0] ?? '';
   const rows = table.split('\n').filter((line) => line.startsWith('| ') && line.includes('.ts`'));
   expect(rows.length).toBeGreaterThan(20);
   const missing: string[] = [];

@@ -48,7 +48,16 @@ beforeAll(() => {
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(root, join(directory, 'node_modules/quorate'));
   const frameworks = Object.keys(manifest.peerDependenciesMeta).map((name) => name.replace(/\/.*/, ''));
-  for (const name of new Set(['zod', '@types', '@ai-sdk', '@opentelemetry', '@chainsafe', '@libp2p', '@mastra', ...frameworks])) {
+  for (const name of new Set([
+    'zod',
+    '@types',
+    '@ai-sdk',
+    '@opentelemetry',
+    '@chainsafe',
+    '@libp2p',
+    '@mastra',
+    ...frameworks,
+  ])) {
     symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
   }
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
@@ -159,8 +168,7 @@ describe('a program', () => {
 
   test('a node for real use starts, and stops when asked to', async () => {
     const node = run('node.ts', [], {
-      PORT: '0',
-      NODE_DIR: join(directory, 'node'),
+      QUORATE_STATE_DIR: join(directory, 'node'),
       QUORATE_NETWORK_KEY: 'ab'.repeat(32),
     });
     expect(`${await node.line()}\n`).toBe(printed.get('node.ts'));
