@@ -79,9 +79,10 @@ const app = await Application.bootstrap({
   sort: ['documents-first'],
   navigation: { includeGroups: true },
   headings: { readme: false },
-  highlightLanguages: ['python', 'ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'yaml', 'html'],
+  highlightLanguages: ['python', 'ts', 'tsx', 'js', 'sh', 'text', 'json', 'ini', 'yaml', 'dockerfile', 'html'],
   ignoredHighlightLanguages: ['hex', 'mermaid'],
   markdownItLoader: keepCodeInHeadings,
+  includeHierarchySummary: false, // It omits some of the types that link to it.
   searchInComments: true,
   searchInDocuments: true,
   skipErrorChecking: true, // `npm run types` does that.
