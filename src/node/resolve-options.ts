@@ -260,6 +260,9 @@ export function resolveOptions<Custom>(
     ...rest
   } = parsed.output as v.InferOutput<typeof schema>;
   const log = unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger));
+  // Using the variable would cut an upgraded node off from those that run without a key.
+  if (env['QUORATE_NETWORK_KEY'] && networkKey === undefined && rest.mode !== 'local')
+    log.warn('This node has no network key. To use QUORATE_NETWORK_KEY, pass it to createMesh as networkKey.');
   const isHybrid = rest.mode === 'hybrid';
   return {
     ...rest,

@@ -48,3 +48,13 @@ it('warns that one process ignores the variable, unless the archive is turned of
 it('a page refuses both options', () => {
   expect(Object.keys(inPage({ archive: 's3://bucket', encryptionKey: 'hush' }))).toEqual(['archive', 'encryptionKey']);
 });
+
+it('warns of a network key that is only in the environment', () => {
+  const networkKey = 'ab'.repeat(32);
+  const warnings = (options: object) => {
+    const logger = { ...defaultLogger, warn: vi.fn() };
+    resolveOptions({ ...options, logger }, { QUORATE_NETWORK_KEY: networkKey });
+    return logger.warn.mock.calls.length;
+  };
+  expect([{ mode: 'cluster' }, { mode: 'cluster', networkKey }, {}].map(warnings)).toEqual([1, 0, 0]);
+});
