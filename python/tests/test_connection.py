@@ -125,9 +125,10 @@ async def test_tokens(mesh, node, name):
             await user.call("echo", "x" * 4096)
 
 
-async def test_finds_the_node_of_this_machine(node, monkeypatch, tmp_path):
+@pytest.mark.parametrize("inherited", ["", "17"])
+async def test_finds_the_node_of_this_machine(inherited, node, monkeypatch, tmp_path):
     monkeypatch.setenv("QUORATE_URL", "")
-    monkeypatch.setenv("QUORATE_TOKEN", "")
+    monkeypatch.setenv("QUORATE_TOKEN", inherited)
     monkeypatch.setenv("QUORATE_RUNTIME_DIR", str(tmp_path))
     (tmp_path / "1-killed.sock").touch()
     with pytest.raises(quorate.NotDeliveredError, match=r"npx quorate up$"):

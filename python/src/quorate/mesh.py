@@ -174,7 +174,10 @@ def connect(
         ssl: For `wss` with your own certificate authority.
     """
     url = os.environ.get("QUORATE_URL") or None if url is None else url
-    token = os.environ.get("QUORATE_TOKEN") or None if token is None else token
+    inherited = os.environ.get("QUORATE_TOKEN", "")
+    # `quorate lock` puts its fencing token, a number, into the same variable.
+    if token is None and inherited and not inherited.isdigit():
+        token = inherited
     dialer: Dialer = (
         LocalNodes(mesh) if url is None else Addresses(url.split(",") if isinstance(url, str) else url, ssl)
     )

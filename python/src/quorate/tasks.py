@@ -20,6 +20,7 @@ class TaskStatus:
     note: Any
     question: Any
     error: str | None
+    question_id: str | None = None
 
 
 class Queue(Generic[T]):
@@ -56,11 +57,13 @@ class Queue(Generic[T]):
     async def get(self, key: str) -> TaskStatus | None:
         """Return the status of a task."""
         task = await self._requests.find("tasks/get", {"queue": self.name, "key": key})
-        return TaskStatus(*map(task.get, TaskStatus.__match_args__)) if task else None
+        fields = ("key", "state", "failures", "input", "note", "question", "error", "questionId")
+        return TaskStatus(*map(task.get, fields)) if task else None
 
-    async def answer(self, key: str, answer: object) -> None:
-        """Answer the question that a task has asked."""
-        await self._requests.ask("tasks/answer", {"queue": self.name, "key": key, "answer": answer})
+    async def answer(self, key: str, answer: object, *, question: str | None = None) -> None:
+        """Answer a task's question. Pass its `question_id` as `question`: without it, only the first is answered."""
+        fields = given(queue=self.name, key=key, question=question)
+        await self._requests.ask("tasks/answer", {**fields, "answer": answer})
 
     async def cancel(self, key: str) -> bool:
         """Return whether there was such a task to cancel."""
