@@ -36,7 +36,8 @@ export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
   const theirs = finder.announcements.groupOf(from);
   if (theirs !== undefined && theirs !== group) {
-    traffic.count('coordination: another group');
+    // A node that is still starting has no group for the sender's to differ from.
+    if (group !== undefined) traffic.count('coordination: another group');
     return;
   }
   if (number === messageNumbers.request && finder.announcements.splitBrain?.givesWay === true) {
