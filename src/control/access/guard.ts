@@ -14,7 +14,7 @@ export function demand(client: Principal, need: Need): void {
   const what = name === undefined ? `any ${resource}` : name === '' ? `all ${resource}` : `'${name}' of ${resource}`;
   const next = name === '' ? 'Name what you want, or ask' : 'Ask';
   throw notGranted(
-    `This token does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant whose 'can' has that verb.`,
+    `This token does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant that covers this name, with that verb in 'can'.`,
     need,
   );
 }
