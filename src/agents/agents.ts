@@ -443,7 +443,7 @@ export interface Agents {
   get<Kind extends Pick<AgentKind<unknown>, 'name' | 'get' | 'watch'> = never>(
     kind: [Kind] extends [never] ? never : 0 extends 1 & Kind ? never : string,
     key: string,
-  ): ReturnType<Kind['get']>;
+  ): StartedAgent<Kind extends AgentKind<infer Api> ? Api : never>;
   /**
    * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the
    * next call after it has ended. With the placement `{ strategy: 'keyed' }`, it stays on its node when other nodes
