@@ -43,13 +43,15 @@ export function keyedTarget(
     tools: workflows.worker.tools,
     agent: id,
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
+    mayBeDurable: () => kinds.mayBeDurable(kind),
     defaultTimeoutMs: () => kinds.timeoutOf(id) ?? messaging.limits.defaultTimeoutMs,
   };
   const target: RefTarget & KeyedMessaging = {
     mayBeDurable: kinds.mayBeDurable(kind),
     membersOf: (method) => durableCalls(caller, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
-      (kinds.mayBeDurable(kind)
+      // A kind without a known host may turn out to be durable while the call waits for one.
+      (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0
         ? callMaybeDurable(caller, message, options)
         : caller.send(message, options)) as Promise<Reply>,
     cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),

@@ -21,6 +21,7 @@ export interface CallerParts {
   readonly messaging: Pick<LocalMessaging, 'watchCall'>;
   readonly agent: AgentId;
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
+  readonly mayBeDurable: () => boolean;
   readonly defaultTimeoutMs: () => number;
 }
 
@@ -87,7 +88,7 @@ async function resent(parts: CallerParts, given: unknown, options: CallOptions, 
       if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
       // A later attempt that was not delivered says nothing about the first.
       unknown ??= error;
-      if (!isHostLost(error) || leftMs() <= againMs) throw unknown;
+      if (!isHostLost(error) || !parts.mayBeDurable() || leftMs() <= againMs) throw unknown;
     }
   }
 }

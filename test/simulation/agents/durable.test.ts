@@ -30,6 +30,35 @@ describe('durable calls', () => {
     if (how === 'stop') expect(effects).toEqual(['a', 'b']);
   });
 
+  it('outlast their host also if they were made before the caller knew the kind', async () => {
+    await using scene = await accounts();
+    const { sim, caller, hosts } = scene;
+    const began = Promise.withResolvers<number>();
+    const late = caller.agents.get<{ add(amount: number): number }>('late', 'ada');
+    const calls = [late.add(1), late.add(2)];
+    for (const [at, mesh] of hosts.entries()) {
+      const work = () => {
+        began.resolve(at);
+        return sim.advance(3_000);
+      };
+      mesh.agents.define(
+        'late',
+        ({ state }) => ({
+          add: durable(async (flow, amount: number) => {
+            await flow.step('work', work);
+            state.total += amount;
+            return state.total;
+          }),
+        }),
+        { idleMs: 2_000, initialState: { total: 0 } },
+      );
+    }
+    const host = hosts[await began.promise] as typeof caller;
+    await sim.advance(1_000);
+    sim.crash(host);
+    expect(await Promise.all(calls)).toEqual([1, 3]);
+  });
+
   it('go on without a message when the only hosts come back', async () => {
     await using scene = await accounts();
     const { sim, ada, hosts, define } = scene;
