@@ -3,7 +3,7 @@
  * runs it after each `npm ci` in a clone, which needs no build. This is JavaScript, because any Node.js may run it.
  */
 import { execSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, realpathSync, rmSync, unlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join, sep } from 'node:path';
 
 const root = realpathSync(join(import.meta.dirname, '..'));
@@ -13,19 +13,12 @@ const isIn = (path, folder) =>
 
 // `npm install --global` passes its mode on to the npm that should install the build tools in its temporary clone.
 // That one installs no tools, and links the clone in the place where the package is about to be unpacked.
+// The place must still be empty. That is why package.json bundles a dependency, which has only types: npm unpacks
+// such a package before its dependencies, and any other at the same time.
 const modes = /^npm_config_(global|location|prefix)$/i;
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !modes.test(name)));
-const run = (command, cwd = root) => execSync(command, { cwd, env, stdio: 'inherit' });
+const run = (command) => execSync(command, { cwd: root, env, stdio: 'inherit' });
 const place = join(prefix ?? '', process.platform === 'win32' ? '' : 'lib', 'node_modules/quorate');
-
-/** The link has replaced the folder into which the first npm had put the dependencies. That npm does not notice. */
-function restoreDependencies() {
-  rmSync(join(place, 'node_modules'), { recursive: true, force: true });
-  const files = ['package.json', 'package-lock.json'];
-  for (const file of files) copyFileSync(join(root, file), join(place, file));
-  run('npm install --omit=dev --ignore-scripts --prefer-offline --no-audit --no-fund', place);
-  for (const file of files) unlinkSync(join(place, file));
-}
 
 if (!isIn(INIT_CWD ?? root, root)) {
   const isLinked = isIn(root, cache) && existsSync(place) && realpathSync(place) === root;
@@ -33,10 +26,6 @@ if (!isIn(INIT_CWD ?? root, root)) {
     unlinkSync(place);
     mkdirSync(place);
   }
-  // Through the link, the first npm may have put some packages into the clone.
-  if (isLinked || !existsSync(join(root, 'node_modules/esbuild'))) {
-    run('npm ci --include=dev --include=optional --no-audit');
-  }
+  if (!existsSync(join(root, 'node_modules/esbuild'))) run('npm ci --include=dev --include=optional --no-audit');
   run('npm run build');
-  if (isLinked) restoreDependencies();
 }

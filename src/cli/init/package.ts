@@ -14,7 +14,9 @@ export const packageRoot = join(import.meta.dirname, isSource ? '../../..' : '..
 export async function packSelf(signal: AbortSignal): Promise<Uint8Array> {
   if (isSource) await npm(['run', 'build'], packageRoot, signal);
   // A copy without scripts is packed: npm 10 runs `prepare` despite --ignore-scripts, and only a clone has its file.
-  const { scripts: _scripts, ...manifest } = JSON.parse(readFileSync(join(packageRoot, 'package.json'), 'utf8'));
+  // It has no node_modules, so it bundles nothing.
+  const own = JSON.parse(readFileSync(join(packageRoot, 'package.json'), 'utf8'));
+  const manifest = { ...own, scripts: undefined, bundleDependencies: undefined };
   const copy = mkdtempSync(join(tmpdir(), 'quorate-init-'));
   try {
     for (const path of [...manifest.files, 'README.md', 'LICENSE']) {
