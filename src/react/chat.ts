@@ -13,6 +13,8 @@ export interface AgentChatTransport {
   readonly id: string;
   sendMessages(options: { readonly messages: readonly unknown[] }): Promise<ReadableStream<never>>;
   reconnectToStream(options: object): Promise<ReadableStream<never> | null>;
+  /** Reads the history, or its `last` messages. In a component, use `useChatHistory`. */
+  messages<Message = unknown>(options?: { readonly last?: number | undefined }): Promise<Message[]>;
 }
 
 /** Like `useChatTransport`, outside of a component. */

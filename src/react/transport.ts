@@ -75,6 +75,10 @@ export class Transport implements Stock {
     });
   }
 
+  async messages({ last }: { readonly last?: number | undefined } = {}): Promise<UIMessage[]> {
+    return (await this.#ask('view', { last })).messages;
+  }
+
   /** Notes each turn that begins. What came before is unknown, so that is news too. */
   async watch(signal: AbortSignal): Promise<void> {
     const changes = this.#open().streams.get(`${this.id}/${changesName}`);

@@ -10,7 +10,7 @@ import { MockLanguageModelV4 } from 'ai/test';
 import { beforeAll, expect, it } from 'vitest';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { connect } from '../../src/client.ts';
-import { useChatHistory, useChatTransport } from '../../src/react.ts';
+import { chatTransport, useChatHistory, useChatTransport } from '../../src/react.ts';
 import { served } from '../client/served.ts';
 import { type Answer, calls, partsOf, says } from '../integrations/ai-sdk/scripted.ts';
 import { mounted, withWindow } from './mounted.ts';
@@ -133,6 +133,19 @@ it('takes an approval after a reload, and the other tab follows', async () => {
   release();
   for (const page of [one, two]) await page.shows('book|Wait.[output-available]No. 2');
   expect(t.booked).toEqual([{}]);
+});
+
+it("reads the history outside a component, but not another user's", async () => {
+  const t = await setUp();
+  using client = connect(t.url, { token: t.token });
+  const transport = chatTransport(client, 'chat', 'ada');
+  expect(await transport.messages()).toEqual([]);
+  const question = { id: 'q', role: 'user', parts: [{ type: 'text', text: 'hello' }] };
+  const sent = { messages: [question], trigger: 'submit-message' };
+  await Array.fromAsync(await transport.sendMessages(sent));
+  expect(await transport.messages()).toMatchObject([question, { role: 'assistant' }]);
+  expect(await transport.messages({ last: 1 })).toMatchObject([{ role: 'assistant' }]);
+  await expect(chatTransport(client, 'chat', 'bob').messages()).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
 });
 
 it('lets a client that calls the methods itself do no more than a page', async () => {
