@@ -1,4 +1,5 @@
 /** The concerns about runs, queues and schedules. Pure. */
+import { agentOfRun } from '../../base/access/owned-ids.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
@@ -66,7 +67,12 @@ function questionsOf({ id, workflow, waitsFor }: RunRow): Concern[] {
     .filter(({ kind }) => kind === 'approval')
     .map((wait) => {
       const { name, since, question, isCut } = wait;
-      const asked = { sort: 'decide', what: `${id} asks: ${name}?`, since, about: aboutRun(id) } as const;
+      const asked = {
+        sort: 'decide',
+        what: `${agentOfRun(id) ?? id} asks: ${name}?`,
+        since,
+        about: aboutRun(id),
+      } as const;
       if (!isCut) return { ...asked, why: question ?? `A run of ${workflow}`, acts: approvalsOf(id, wait) };
       // Nobody should approve what they could not read.
       const { command } = act('Show', 'workflows show', { id }, { flags: { last: '1' } });

@@ -125,7 +125,7 @@ describe('durable agents', () => {
     await Promise.all(Array.from({ length: 101 }, () => bob.pay.start()));
     expect(await quorate('doctor')).not.toContain('account');
     const top = await quorate('top');
-    expect(top).toContain(`${first.id} asks: pay?`);
+    expect(top).toContain('account/bob asks: pay?');
     expect(top).not.toContain('waiting');
     expect(await quorate('inspect account/bob')).toMatch(
       /queued.*:first +running.*approval pay.*--agent account\/bob/s,
