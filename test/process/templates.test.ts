@@ -80,6 +80,7 @@ it('chat: passes its tests, can be backed up, and stops on SIGTERM', async () =>
   expect(server.out()).toContain('.env');
   expect((await fetch(`http://127.0.0.1:${server.port}/token`)).status).toBe(401);
   expect((await fetch(`http://127.0.0.1:${server.port}/token?user=ada`)).status).toBe(200);
+  expect((await fetch(`http://127.0.0.1:${server.port}/livez`)).status).toBe(200);
   expect(await quorate('backup', 'chat.backup', '--node', 'my-chat-s-1')).toContain('Backed up');
   expect(await server.end('SIGTERM')).toBe(0);
 });
