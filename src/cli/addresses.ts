@@ -1,23 +1,5 @@
-/**
- * Parses addresses from the command line: multiaddrs, or the short forms `4700`, `127.0.0.1:4700`, `[::1]:4700` and
- * `wss://node.example`.
- */
+/** Parses addresses from the command line. */
+import { asMultiaddr } from '../base/addresses.ts';
 import { type Kind, words } from '../control/field.ts';
 
 export const addresses: Kind<readonly string[]> = { ...words, parse: (...typed) => typed.map(asMultiaddr) };
-
-/** Expands a short form into a multiaddr. Returns any other text unchanged, for `createMesh` to validate. */
-export function asMultiaddr(typed: string): string {
-  const [, scheme, place = ''] = /^(wss?):\/\/([^/]+)\/?$/.exec(typed) ?? [];
-  if (scheme !== undefined) {
-    const port = scheme === 'ws' ? 80 : 443;
-    return `${asMultiaddr(/:\d+$/.test(place) ? place : `${place}:${port}`)}/${scheme}`;
-  }
-  if (/^\d+$/.test(typed)) return `/ip4/127.0.0.1/tcp/${typed}`;
-  const v4 = /^(\d{1,3}(?:\.\d{1,3}){3}):(\d+)$/.exec(typed);
-  if (v4 !== null) return `/ip4/${v4[1]}/tcp/${v4[2]}`;
-  const v6 = /^\[([0-9a-fA-F:]+)\]:(\d+)$/.exec(typed);
-  if (v6 !== null) return `/ip6/${v6[1]}/tcp/${v6[2]}`;
-  const host = /^([a-zA-Z0-9.-]+):(\d+)$/.exec(typed);
-  return host === null ? typed : `/dns4/${host[1]}/tcp/${host[2]}`;
-}

@@ -1,15 +1,17 @@
 /** Parses the addresses in the options. It is apart from the other checks, so that a local mesh loads no parser. */
+
 import { multiaddr } from '@multiformats/multiaddr';
+import { asMultiaddr } from '../base/addresses.ts';
 import { wrongOptions } from '../base/checks/arguments.ts';
 import type { MeshOptions } from './options.ts';
 import { noMultiaddr } from './resolve-options.ts';
 
 const names = ['listen', 'announce', 'bootstrap'] as const;
 
-function isMultiaddr(text: string): boolean {
+function isAddress(text: string): boolean {
   // biome-ignore lint/plugin/no-swallowed-errors: the parser throws errors of many classes for invalid text.
   try {
-    return multiaddr(text).getComponents().length > 0;
+    return multiaddr(asMultiaddr(text)).getComponents().length > 0;
   } catch {
     return false;
   }
@@ -20,7 +22,7 @@ export function checkAddresses(options: Pick<MeshOptions, (typeof names)[number]
   const problems = names
     .flatMap((name) => {
       const addresses: string[] = Array.isArray(options[name]) ? options[name] : [];
-      return addresses.flatMap((address, index) => (isMultiaddr(address) ? [] : [[`${name}.${index}`, noMultiaddr]]));
+      return addresses.flatMap((address, index) => (isAddress(address) ? [] : [[`${name}.${index}`, noMultiaddr]]));
     })
     .filter(([path = '']) => !(path in others));
   if (problems.length > 0) throw wrongOptions({ ...others, ...Object.fromEntries(problems) });

@@ -198,7 +198,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
  * A failed start releases all resources of the node.
  *
  * @example
- * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/127.0.0.1/tcp/4700'] });
+ * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['127.0.0.1:4700'] });
  */
 export async function createMesh<Custom = Record<string, Value>, Services = Record<string, unknown>>(
   options: MeshOptions<Custom, Services> = {},

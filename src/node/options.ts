@@ -13,7 +13,7 @@ import type { Libp2pOptions } from '../p2p/libp2p-options.ts';
  * and validators that a running node uses.
  *
  * @example
- * const mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/10.0.0.1/tcp/4700'], dataDir: './node' });
+ * const mesh = await createMesh({ mode: 'cluster', bootstrap: ['10.0.0.1:4700'], dataDir: './node' });
  */
 export interface MeshOptions<Custom = Record<string, Value>, Services = Record<string, unknown>> {
   /**
@@ -120,12 +120,12 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly encryptionKey?: string | readonly string[] | undefined;
   /**
-   * The addresses to listen on, written as libp2p multiaddrs. Use `['/ip4/0.0.0.0/tcp/4700']` to accept connections
-   * from other machines. An address that ends in `/ws` accepts WebSockets.
+   * The addresses to listen on. Use `['0.0.0.0:4700']` to accept connections from other machines, and
+   * `ws://127.0.0.1:4701` for WebSockets. Every address in the options may also be a libp2p multiaddr.
    * @defaultValue `['/ip4/127.0.0.1/tcp/0']`, a free port that only this machine can reach
    */
   readonly listen?: readonly string[];
-  /** Multiaddrs to advertise in place of the listen addresses, for example behind a NAT. */
+  /** Addresses to advertise in place of the listen addresses, for example behind a NAT. */
   readonly announce?: readonly string[];
   /**
    * Relays connections to members that cannot be dialled, such as those behind a NAT or in a browser. Relayed
@@ -134,7 +134,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly relay?: boolean;
   /**
-   * Multiaddrs of members through which to join. One reachable member is enough. Unreachable addresses are retried for
+   * Addresses of members through which to join. One reachable member is enough. Unreachable addresses are retried for
    * as long as the node runs.
    */
   readonly bootstrap?: readonly string[];

@@ -1,6 +1,8 @@
 /** Validates the options of `createMesh` once. Other code assumes valid options, with their defaults. */
+
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
+import { asMultiaddr } from '../base/addresses.ts';
 import { numberFrom, problemOf, problemsIn, unknownIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
 import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
@@ -11,8 +13,7 @@ import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
 import { resolveArchive, storageProblems } from './storage-options.ts';
 
-export const noMultiaddr =
-  'must be a multiaddr such as /ip4/127.0.0.1/tcp/4700; the command line also takes localhost:4700';
+export const noMultiaddr = 'must be a host and port such as 127.0.0.1:4700, or a multiaddr';
 
 const label = v.pipe(
   v.string('must be a string'),
@@ -20,16 +21,14 @@ const label = v.pipe(
 );
 const hasPossiblePort = (address: string): boolean => Number(/\/(?:tcp|udp)\/(\d+)/.exec(address)?.[1] ?? 0) <= 65_535;
 const multiaddrText = v.pipe(
-  v.string('must be a multiaddr'),
+  v.string(noMultiaddr),
+  v.transform(asMultiaddr),
   v.maxLength(256, 'must be at most 256 characters'),
   v.check(hasPossiblePort, 'must have a port of at most 65535'),
   v.regex(/^\//, noMultiaddr), // `checkAddresses` parses the rest.
 );
 const addresses = (most: number) =>
-  v.pipe(
-    v.array(multiaddrText, 'must be a list of multiaddrs'),
-    v.maxLength(most, `must have at most ${most} entries`),
-  );
+  v.pipe(v.array(multiaddrText, 'must be a list of addresses'), v.maxLength(most, `must have at most ${most} entries`));
 const listenAddresses = v.pipe(
   addresses(16),
   v.check(

@@ -40,7 +40,7 @@ describe('options', () => {
       mode: 'clustered',
       mesh: 'not a label',
       name: 'n'.repeat(65),
-      bootstrap: ['10.0.0.1:4700', '/ip4/10.0.0.1/tcp/4700', '/ip4/999.0.0.1/tcp/4700'],
+      bootstrap: ['10.0.0.1', '/ip4/10.0.0.1/tcp/4700', '/ip4/999.0.0.1/tcp/4700', '10.0.0.1:4700', 'a:70000'],
       listen: ['/ip4/0.0.0.0/tcp/4701/ws', '/ip4/0.0.0.0/tcp/443/tls/ws'],
       networkKey: 'abc',
       allow: ['somebody'],
@@ -56,6 +56,7 @@ describe('options', () => {
         'bootsrap',
         'bootstrap.0',
         'bootstrap.2',
+        'bootstrap.4',
         'calls.retries',
         'calls.timeoutMs',
         'listen',
@@ -75,8 +76,17 @@ describe('options', () => {
       createMesh({ mode: 'cluster', discover: false, [name]: ['/ip4/127.0.0.1/tpc/1'] }),
     ).rejects.toMatchObject({
       code: 'INVALID_OPTIONS',
-      data: { fields: { [`${name}.0`]: expect.stringContaining('must be a multiaddr') } },
+      data: { fields: { [`${name}.0`]: expect.stringContaining('or a multiaddr') } },
     });
+  });
+
+  it.each(['listen', 'announce', 'bootstrap'] as const)('takes host and port in %s', (name) => {
+    const given = ['10.0.0.1:4700', '[::1]:4700', 'ws://node.example:81'];
+    expect(resolveOptions({ mode: 'cluster', [name]: given })[name]).toEqual([
+      '/ip4/10.0.0.1/tcp/4700',
+      '/ip6/::1/tcp/4700',
+      '/dns4/node.example/tcp/81/ws',
+    ]);
   });
 
   it('names the option that was meant, in groups too', () => {

@@ -2,11 +2,13 @@
  * The checks of `quorate doctor` that run inside the node: Node.js version, data directory, clock, event loop,
  * connections and rejected input. Each check returns a finding, with advice if something is wrong.
  */
+
 import { type Stats, statSync } from 'node:fs';
 import { connect } from 'node:net';
 import { homedir } from 'node:os';
 import { isAbsolute, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { asMultiaddr } from '../../base/addresses.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
@@ -44,7 +46,7 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     checkClock(mesh, checkups),
     await checkEventLoop(status, signal),
     checkListening(status, checkups),
-    ...(await Promise.all(bootstrap.map((address) => checkBootstrap(status, address, signal)))),
+    ...(await Promise.all(bootstrap.map((address) => checkBootstrap(status, asMultiaddr(address), signal)))),
     checkMembers(status),
     ...checkReadiness(mesh),
     await checkFeeds(mesh, signal),

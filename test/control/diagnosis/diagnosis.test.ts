@@ -256,6 +256,12 @@ describe('a node', () => {
     expect(found).toMatchObject({ level: 'warn', found: expect.stringContaining('WRONG_MESH') });
   });
 
+  it('finds the failure of an address that was given as host and port', async () => {
+    const joinFailures = [{ address: '/ip4/127.0.0.1/tcp/1', code: 'WRONG_MESH', message: 'It is of lab.' }] as const;
+    const found = (await check({ joinFailures }, ['127.0.0.1:1'])).find((one) => one.check === 'bootstrap');
+    expect(found?.found).toContain('WRONG_MESH');
+  });
+
   it('wants a Node.js that has all that is needed', () => {
     for (const version of ['24.1.0', '22.13.0', '100.0.0']) expect(checkNodeVersion(version).level).toBe('ok');
     const advice = expect.stringContaining('22.13');

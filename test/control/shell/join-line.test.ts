@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asMultiaddr } from '../../../src/cli/addresses.ts';
+import { asMultiaddr } from '../../../src/base/addresses.ts';
 import { invocation, joinLine } from '../../../src/control/shell/join-line.ts';
 
 const facts = {
