@@ -129,7 +129,7 @@ const json = (value: unknown) =>
 const nested = (levels: number): unknown => (levels === 0 ? 1n : [nested(levels - 1)]);
 
 describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
-  it.each(seeds(costly(5)))('values arrive as they were sent (seed %i)', { timeout: 120_000 }, async (seed) => {
+  it.each(seeds(costly(5)))('values arrive as they were sent (seed %i)', async (seed) => {
     const { along } = await pathsIn(mode);
     const odd = [
       { zebra: 1, a: { yy: -0, x: Number.NaN, gone: undefined }, 10: 'ten', 2: new Map([[2, 0]]).set(1, 0) },
@@ -147,7 +147,7 @@ describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
     expect(({} as { admin?: boolean }).admin).toBeUndefined();
   });
 
-  it('getters, errors and holes arrive alike', { timeout: 60_000 }, async () => {
+  it('getters, errors and holes arrive alike', async () => {
     const { along } = await pathsIn(mode);
     const error = Object.assign(new TypeError('no', { cause: new Error('why') }), { status: 404 });
     for (const { name, send } of along) {
@@ -167,7 +167,7 @@ describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
     }
   });
 
-  it('what cannot arrive is refused, with its path', { timeout: 60_000 }, async () => {
+  it('what cannot arrive is refused, with its path', async () => {
     const { along } = await pathsIn(mode);
     const refused = [
       [{ steps: [{ response: { body: new Set() } }] }, 'steps[0].response.body is a Set'],
@@ -179,7 +179,7 @@ describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
     }
   });
 
-  it('inputs that differ only in the order of keys are the same', { timeout: 60_000 }, async () => {
+  it('inputs that differ only in the order of keys are the same', async () => {
     const { here, there } = await pathsIn(mode);
     for (const text of ['a', 'cut \ud83d', 'long'.repeat(10_000)]) {
       const [first, again, other] = [
@@ -212,7 +212,7 @@ describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
     expect(json(read!.value)).toBe('{"z":1,"a":2}');
   });
 
-  it('400 embeddings of 1,536 numbers arrive', { tags: ['large'], timeout: 120_000 }, async () => {
+  it('400 embeddings of 1,536 numbers arrive', { tags: ['large'] }, async () => {
     const { along } = await pathsIn(mode);
     const embeddings = Array.from({ length: 400 }, (_, row) =>
       Array.from({ length: 1_536 }, (_, at) => Math.sin(row + at)),

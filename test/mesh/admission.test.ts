@@ -46,4 +46,4 @@ it('excludes a member and changes the key, while relayed calls and commands go o
   expect(isOpenToOthers((await stat(join(ofB.dataDir, 'admission.json'))).mode)).toBe(false);
   expect(JSON.stringify(lines)).toContain('was rotated');
   expect(JSON.stringify(lines)).not.toMatch(new RegExp(`${oldKey}|${newKey}`));
-}, 60_000);
+});

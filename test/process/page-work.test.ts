@@ -157,7 +157,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     await expect(mesh.workflows.get('r').result()).rejects.toThrow('cancelled');
   });
 
-  it('shows a page of ten thousand steps at a time', { timeout: 120_000 }, async () => {
+  it('shows a page of ten thousand steps at a time', async () => {
     const items = Array.from({ length: 10_000 }, (_, at) => at + 1);
     const many = mesh.workflows.define('many', async (flow) => {
       await flow.map(items, (item) => flow.step(`item ${item}`, () => item), { concurrency: 100 });

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { createMesh } from '../../src/node/mesh.ts';
 import { execArgv } from '../programs.ts';
 
-it('fails and is undone, and its neighbour finishes', { timeout: 300_000 }, async () => {
+it('fails and is undone, and its neighbour finishes', async () => {
   const name = `poison-${process.pid}`;
   const coordination = { validators: ['self'], durable: false } as const;
   await using mesh = await createMesh({ mode: 'cluster', mesh: name, discover: false, coordination });

@@ -59,4 +59,4 @@ test('the same limits of grants and of their endings', () => {
   for (let n = 0; n < 21_000; n++) send(100 + Math.floor(n / 130), { kind: 'grant.withdraw', id: idOf(n) });
   expect([...refusals]).toEqual(['grants-per-node', 'grants']);
   expect(snapshotOf(today) === snapshotOf(released)).toBe(true);
-}, 120_000);
+});

@@ -88,7 +88,7 @@ test('the same limits of proposals', () => {
     'proposal-bytes',
   ]);
   for (const pair of [many, large]) pair.expectSameSnapshots();
-}, 120_000);
+});
 
 test.each([1, 1_024])('the same limits of barriers for %i, and the same charges for a crowd', (count) => {
   const pair = new Pair();

@@ -50,7 +50,7 @@ afterEach(() => void logger.error.mockClear());
 const errors = () => logger.error.mock.calls.filter(([, data]) => data?.part === 'documents');
 const nodesOf = (count: number) => Array.from({ length: count }, () => ({ logger }));
 
-it.each(seeds(4))('converges and loses nothing that was saved (seed %i)', { timeout: 120_000 }, async (seed) => {
+it.each(seeds(4))('converges and loses nothing that was saved (seed %i)', async (seed) => {
   const rng = seededRng(seed);
   const pick = <T>(all: readonly T[]) => all[rng.below(all.length)] as T;
   const count = 3 + (seed % 4) * 2;
@@ -127,7 +127,7 @@ it.each(seeds(4))('converges and loses nothing that was saved (seed %i)', { time
   expect(errors()).toEqual([]);
 });
 
-it('keeps few links among many holders, and passes changes on', { tags: ['large'], timeout: 120_000 }, async () => {
+it('keeps few links among many holders, and passes changes on', { tags: ['large'] }, async () => {
   using wires = tap();
   const count = size(16, 100);
   await using mesh = await simulateMesh({ nodes: nodesOf(count), seed: 1, validators: 1 });

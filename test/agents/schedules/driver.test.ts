@@ -33,7 +33,7 @@ test('a full store stalls a schedule visibly, and its tick starts when there is 
   await mesh.coordination.tasks('jobs').take();
   expect(await mesh.schedules.get('big')).toMatchObject({ state: 'ended', problem: undefined, counts: { started: 1 } });
   expect(await Array.fromAsync(mesh.schedules.list({ stalled: true }))).toEqual([]);
-}, 60_000);
+});
 
 test('a node sends nothing while no schedule is due, and leaves no timer', async () => {
   const { tools, clock, ordering } = localNode(reducers());

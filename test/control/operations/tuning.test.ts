@@ -37,7 +37,7 @@ beforeAll(async () => {
   program.variables.float('coded', { min: 0, max: 1, default: 0, resolve: first });
   await pollUntil(() => plain.variables.announced().length === 4);
   await pollUntil(() => plain.registry.lookup('llm') !== undefined);
-}, 60_000);
+});
 afterAll(async () => {
   for (const part of [client, programClient]) part.close();
   await Promise.all([server.stop(), programServer.stop()]);

@@ -51,7 +51,7 @@ test.each(seeds(2))(
   },
 );
 
-test('a hybrid node sets a schedule, which calls its agent once it is back', { timeout: 300_000 }, async () => {
+test('a hybrid node sets a schedule, which calls its agent once it is back', async () => {
   const nodes = [{ logger: quiet }, { logger: quiet, mode: 'hybrid', zone: 'shop' }] as const;
   await using mesh = await simulateMesh({ nodes, validators: 1, seed: 1 });
   const [, shop] = mesh.nodes;
@@ -67,7 +67,7 @@ test('a hybrid node sets a schedule, which calls its agent once it is back', { t
   expect(calls).toEqual(['count']);
 });
 
-test('a call of an agent that stays absent fails after its attempts', { timeout: 300_000 }, async () => {
+test('a call of an agent that stays absent fails after its attempts', async () => {
   await using mesh = await simulateMesh({ nodes: [{ logger: quiet }], validators: 1, seed: 1 });
   const [{ schedules }] = mesh.nodes;
   await schedules.set('wake', { everyMs: 100_000, agent: 'nobody', attempts: 5 }, patient);
@@ -78,7 +78,7 @@ test('a call of an agent that stays absent fails after its attempts', { timeout:
   expect(await last()).toMatchObject({ state: 'failed' });
 });
 
-test('an overlap lasts while a run continues as new, and a tick can cancel it', { timeout: 300_000 }, async () => {
+test('an overlap lasts while a run continues as new, and a tick can cancel it', async () => {
   await using mesh = await simulateMesh({ nodes: [{ logger: quiet }], validators: 1, seed: 1 });
   const [{ schedules, workflows }] = mesh.nodes;
   workflows.define('loop', async (flow) => {

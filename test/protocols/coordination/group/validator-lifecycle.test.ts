@@ -39,4 +39,4 @@ test('a validator that cannot read when it began reports that, and still announc
   expect(await claimed.promise).toMatchObject({ validators: [identity.id] });
   expect(errors).toContain(failure);
   await lifecycle.stop();
-}, 5_000);
+});
