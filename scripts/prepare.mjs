@@ -20,7 +20,10 @@ const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !m
 const run = (command) => execSync(command, { cwd: root, env, stdio: 'inherit' });
 const place = join(prefix ?? '', process.platform === 'win32' ? '' : 'lib', 'node_modules/quorate');
 
-if (!isIn(INIT_CWD ?? root, root)) {
+// npm runs this twice in its temporary clone.
+const isBuilt = isIn(root, cache) && existsSync(join(root, 'dist'));
+
+if (!isIn(INIT_CWD ?? root, root) && !isBuilt) {
   const isLinked = isIn(root, cache) && existsSync(place) && realpathSync(place) === root;
   if (isLinked) {
     unlinkSync(place);
