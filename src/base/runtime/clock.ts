@@ -139,6 +139,6 @@ export function seededRng(seed: number): Rng {
   return {
     float,
     below: (bound) => Math.floor(float() * bound),
-    bytes: (length) => Uint8Array.from({ length }, () => next() & 0xff),
+    bytes: (length) => new Uint8Array(length).map(next),
   };
 }
