@@ -34,7 +34,8 @@ export default defineConfig({
     hookTimeout: 300_000,
     expect: { poll: { timeout: 300_000 } },
     // Real meshes wait for each other most of the time, so there are more workers than cores.
-    maxWorkers: 4,
+    // In the slow tier they also start processes, and other checks run beside them.
+    maxWorkers: tier === 'slow' ? 3 : 4,
     // Files share workers, so each must undo its changes to globals. A worker per file would take a third longer.
     isolate: false,
     // Node.js loads the sources itself. Under Vite's module runner, each use of an imported name calls a getter.

@@ -48,7 +48,7 @@ export const smoke = [
 /** Files that take minutes. They start first, so that no core is idle while one of them ends the run. */
 export const longest = [
   'test/simulation/operations/*.test.ts',
-  'test/process/{browser,linearizability,poison,repo,runtimes,site,stores}.test.ts',
+  'test/process/{browser,linearizability,poison,repo,runtimes,site,stores,templates}.test.ts',
   'test/integrations/http/schemathesis.slow.test.ts',
   'test/simulation/hybrid/reconnect.test.ts',
   'test/releases/*.test.ts',

@@ -1,7 +1,7 @@
 /** A script that was written for a release gets the same exit codes today, and every field of `--json` that it got. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -111,13 +111,21 @@ async function factsOf(program: string, lines: readonly string[]): Promise<strin
   return [...new Set([...fieldsOf(ready).map((field) => `up: ${field}`), ...facts])];
 }
 
+/** A release never changes, so it runs only when its record lacks a line of the script. */
+async function recordedFactsOf(release: Release): Promise<string[]> {
+  const file = join(import.meta.dirname, 'surface', `${release}.commands.txt`);
+  const lines = [...script, ...more[release]];
+  const recorded = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  if (lines.every((line) => recorded.includes(`\n${line}: exit`))) return recorded.trimEnd().split(/\r?\n/);
+  const facts = await factsOf(join(await releasedPackage(release), 'dist/cli/main.js'), lines);
+  writeFileSync(file, `${facts.join('\n')}\n`);
+  return facts;
+}
+
 test('of every release', { timeout: 1_200_000 }, async () => {
   const today = new Set(await factsOf(cli, [...script, ...new Set(releases.flatMap((release) => more[release]))]));
   for (const release of releases) {
-    const released = await factsOf(join(await releasedPackage(release), 'dist/cli/main.js'), [
-      ...script,
-      ...more[release],
-    ]);
+    const released = await recordedFactsOf(release);
     const misunderstood = released.filter((fact) => fact.endsWith('exit 2'));
     expect.soft(misunderstood, `lines that ${release} does not understand`).toEqual([]);
     expect

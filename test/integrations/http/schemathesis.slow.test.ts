@@ -24,7 +24,8 @@ async function installed(): Promise<string> {
   const python = join(home, process.platform === 'win32' ? 'Scripts/python.exe' : 'bin/python');
   if (existsSync(join(home, 'complete'))) return python;
   await run('python3', ['-m', 'venv', '--clear', home]);
-  await run(python, ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', '-r', own('requirements.txt')]);
+  const quickly = ['--quiet', '--no-compile', '--only-binary', ':all:'];
+  await run(python, ['-m', 'pip', 'install', ...quickly, '-r', own('requirements.txt')]);
   writeFileSync(join(home, 'complete'), '');
   return python;
 }
