@@ -73,7 +73,10 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     await button('Approve').hover();
     await run.approve('tool', true);
     await page.getByText('drop a table').waitFor();
-    await button('Approve').click();
+    // The mouse must stay where it is. `click()` scrolls the page when it has had to wait for the button.
+    await page.getByRole('button', { name: 'Approve', disabled: false }).waitFor();
+    await page.mouse.down();
+    await page.mouse.up();
     await page.getByText('Read it, and click again.').waitFor();
     expect((await run.status()).waitsFor).toMatchObject([{ question: 'drop a table' }]);
     await button('Approve').click();
