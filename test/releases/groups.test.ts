@@ -1,10 +1,8 @@
 /** Groups of validators are upgraded while clients work, and lose nothing that was acknowledged. */
-
 import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { frameBytes, groupOfLog, headerBytes, readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
-import { costlyVariants } from '../simulation/seeds.ts';
 import { unpackCopy } from './folders.ts';
 import { changedValidators, hosts } from './hosts.ts';
 import { releasedPackage } from './releases.ts';
@@ -39,42 +37,38 @@ function cutBeforeCheckpoint(dataDir: string): void {
 }
 
 describe('validators of d54ad5b0, all stopped and then all started', () => {
-  const endings = costlyVariants([
-    { end: 'kill', batches: 200 },
+  test.each([
     { end: 'kill', batches: 0 },
+    { end: 'kill', batches: 200 },
     { end: 'stop', batches: 200 },
-  ]);
-  test.each(endings)(
-    'agree, though their logs end at different places ($end after $batches)',
-    async ({ end, batches }) => {
-      const from = await releasedPackage('d54ad5b0');
-      await using site = await hosts(4);
-      const coordination = { validators: await site.ids() };
-      const start = (host: number, version?: string) =>
-        site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
-      const [first, second, third, fourth] = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
-      const filled = await first.call('fill', 'all');
-      await fourth[end]();
-      await first.call('count', batches);
-      // The load ends with its process.
-      const loading = expect(second.call('load', 'sum')).rejects.toThrow();
-      await answersBy(second, 5);
-      await Promise.all([first[end](), third[end](), second.kill()]);
-      await loading;
-      const last = second.answers.at(-1) as Answer;
+  ] as const)('agree, though their logs end at different places ($end after $batches)', async ({ end, batches }) => {
+    const from = await releasedPackage('d54ad5b0');
+    await using site = await hosts(4);
+    const coordination = { validators: await site.ids() };
+    const start = (host: number, version?: string) =>
+      site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+    const [first, second, third, fourth] = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
+    const filled = await first.call('fill', 'all');
+    await fourth[end]();
+    await first.call('count', batches);
+    // The load ends with its process.
+    const loading = expect(second.call('load', 'sum')).rejects.toThrow();
+    await answersBy(second, 5);
+    await Promise.all([first[end](), third[end](), second.kill()]);
+    await loading;
+    const last = second.answers.at(-1) as Answer;
 
-      const nodes = [0, 1, 2, 3].map((host) => start(host)) as Four;
-      if (end === 'kill') await nodes[0].call('checkHeld', filled);
-      await nodes[0].call('check', filled);
-      const { sum, token } = await nodes[3].call('afterLoad', 'sum');
-      expect([last.sum, last.sum + 1]).toContain(sum);
-      expect(token).toBeGreaterThan(last.token);
-      expect(await nodes[2].call('count', 0)).toBe(batches);
-      await expectOneState(nodes);
-    },
-  );
+    const nodes = [0, 1, 2, 3].map((host) => start(host)) as Four;
+    if (end === 'kill') await nodes[0].call('checkHeld', filled);
+    await nodes[0].call('check', filled);
+    const { sum, token } = await nodes[3].call('afterLoad', 'sum');
+    expect([last.sum, last.sum + 1]).toContain(sum);
+    expect(token).toBeGreaterThan(last.token);
+    expect(await nodes[2].call('count', 0)).toBe(batches);
+    await expectOneState(nodes);
+  });
 
-  test.each(costlyVariants([1, 2]))('agree if only %i of them wrote their last checkpoint', async (written) => {
+  test.each([1, 2])('agree if only %i of them wrote their last checkpoint', async (written) => {
     const from = await releasedPackage('d54ad5b0');
     await using site = await hosts(4);
     const coordination = { validators: await site.ids() };
@@ -132,7 +126,7 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
 
 const hasThree = async (node: RemoteNode) => (await node.call('status')).present.length === 3;
 
-test.each(costlyVariants(['kill', 'stop']))(
+test.each(['stop', 'kill'] as const)(
   'three hosts of bfe389bf with default options all %s under load, and start again',
   async (end) => {
     const from = await releasedPackage('bfe389bf');

@@ -28,6 +28,3 @@ export const runs = (usually: number): number => (isQuick ? Math.ceil(usually / 
  */
 export const costly = (usually: number): number =>
   tier === 'slow' && process.env['QUORATE_ALL_SEEDS'] !== '1' ? Math.ceil(usually / 3) : usually;
-
-/** Like `costly`, for variants of one scenario. Put the harshest first. */
-export const costlyVariants = <const Variant>(all: readonly Variant[]): Variant[] => all.slice(0, costly(all.length));
