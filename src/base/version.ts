@@ -9,11 +9,11 @@ export interface Formats {
   readonly state: number;
 }
 
-export const formats: Formats = { wire: 2, state: 7 };
+export const formats: Formats = { wire: 2, state: 8 };
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 
-/** Returns such as `0.2.0 (commit 1a2b3c4d, wire 2, state 7)`. Scripts read the first word. */
+/** Returns such as `0.2.0 (commit 1a2b3c4d, wire 2, state 8)`. Scripts read the first word. */
 export function describeVersion(release: {
   readonly version: string;
   readonly commit?: string | undefined;

@@ -11,15 +11,22 @@ import { pause } from '../base/runtime/clock.ts';
 import type { CommandClient } from '../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
-import { newestFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
+import { rowsFormat } from '../protocols/coordination/machine/formats.ts';
 import { declareMachines } from '../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import {
   maxMachines,
   type StateMachinesReducer,
   topicOf,
+  withoutAbsentName,
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
-import { formatMachine, validatorsBehind, withFormatMachine, withoutAbsent } from './format-machine.ts';
+import {
+  declaredFormats,
+  formatMachine,
+  validatorsBehind,
+  withFormatMachine,
+  withoutAbsent,
+} from './format-machine.ts';
 
 /** How long a group without rows waits for a validator to declare, in milliseconds: if it is connected, and if not. */
 const connectedMs = 5_000;
@@ -28,16 +35,18 @@ const askAgainMs = 100;
 
 /** Returns the format that the declarations allow, or 0. Validators of an earlier release come to the same result. */
 export function declaredFormat(machines: StateMachinesReducer, validators: readonly NodeId[], format: number): number {
-  const have = ({ name, version }: AnyStateMachine): NodeId[] =>
-    validators.filter((node) => machines.hasDeclared(node, name, version));
-  const upgraded = have(formatMachine);
-  if (upgraded.length === validators.length && upgraded.length > 0) return newestFormat;
-  // Clients cannot use a group without rows, so it does not wait for a validator that it has never heard of.
-  const goesOn =
-    format < rowsFormat &&
-    have(withoutAbsent).length > validators.length / 2 &&
-    validators.every((node) => upgraded.includes(node) || !machines.knows(node));
-  return goesOn ? newestFormat : machines.versionOf(formatMachine.name);
+  const allows = (next: number): boolean => {
+    const have = (name: string): NodeId[] => validators.filter((node) => machines.hasDeclared(node, name, next));
+    const upgraded = have(formatMachine.name);
+    if (upgraded.length === validators.length) return upgraded.length > 0;
+    // Clients cannot use a group without rows, so it does not wait for a validator that it has never heard of.
+    return (
+      format < rowsFormat &&
+      have(withoutAbsentName).length > validators.length / 2 &&
+      validators.every((node) => upgraded.includes(node) || !machines.knows(node))
+    );
+  };
+  return declaredFormats.find(allows) ?? machines.versionOf(formatMachine.name);
 }
 
 export interface Declaration {
@@ -60,14 +69,14 @@ export async function declareFormats({ tools, machines, isConnected, signal }: D
     if (clock.now() - began >= absentMs) {
       const behind = (await client.retry((within) => validatorsBehind(client, within), persistence)) ?? [];
       if (!behind.some(isConnected) || clock.now() - began >= connectedMs) {
-        await declareMachines(tools, [withoutAbsent, ...all].slice(0, maxMachines), signal);
+        await declareMachines(tools, [...withoutAbsent, ...all].slice(0, maxMachines), signal);
         break;
       }
     }
     await pause(clock, askAgainMs, signal);
   }
-  if (all.length < maxMachines) return;
-  const read = async (over: AbortSignal) => (await client.hasFormat(newestFormat, { signal: over })) || undefined;
+  if (withoutAbsent.length + all.length <= maxMachines) return;
+  const read = async (over: AbortSignal) => (await client.hasFormat(7, { signal: over })) || undefined;
   await client.until({ topic: topicOf(formatMachine.name), read, signal });
   await declareMachines(tools, all, signal);
 }

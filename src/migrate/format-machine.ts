@@ -25,9 +25,11 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
   );
 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
-/** A validator declares this to let its group go on without those that have never declared (`declaration.ts`). */
-export const withoutAbsent: AnyStateMachine = machineFor(newestFormat, withoutAbsentName);
-export const formatMachines = [formatMachine, machineFor(rowsFormat)];
+/** The formats that begin once they are declared, even if no slot is free for their machine. Newest first. */
+export const declaredFormats = [newestFormat, 7];
+/** A validator declares these to let its group go on without those that have never declared (`declaration.ts`). */
+export const withoutAbsent = declaredFormats.map((format) => machineFor(format, withoutAbsentName));
+export const formatMachines = [...declaredFormats, rowsFormat].map((format) => machineFor(format));
 
 /** Returns the machines that a validator declares. */
 export const withFormatMachine = (machines: readonly AnyStateMachine[]): readonly AnyStateMachine[] => [

@@ -1,4 +1,4 @@
-/** When a group leaves formats 5 and 6. */
+/** When a group leaves an earlier format. */
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { decodeValue, encodeValue } from '../../src/base/encoding/codec.ts';
@@ -17,9 +17,11 @@ const validators = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fil
 const many = Array.from({ length: 64 }, (_, n) =>
   defineStateMachine({ name: `m${n}`, version: 1, initial: () => n, apply: (state) => ({ state, result: state }) }),
 );
-const released = [['quorate.format', 6]];
-const today = [['quorate.format', 7], ...released];
-const withoutAbsent = [['quorate.format.without-absent', 7], ...today];
+const upTo6 = [['quorate.format', 6]];
+const upTo7 = [['quorate.format', 7], ...upTo6];
+const today = [['quorate.format', 8], ...upTo7];
+const goingOn = (format: number) => ['quorate.format.without-absent', format];
+const withoutAbsent = [goingOn(8), goingOn(7), ...today];
 const applications = many.map(({ name }) => [name, 1]);
 
 function group() {
@@ -51,17 +53,29 @@ describe('a group without rows', () => {
     declare(1, today);
     expect(machine.format).toBe(5);
     declare(1, withoutAbsent);
-    expect(machine.format).toBe(7);
+    expect(machine.format).toBe(8);
     const diverging = (member: Partial<Member>) =>
       validators.filter((id) => wouldDiverge(id, machine, { get: () => member as Member }));
-    expect(diverging({})).toEqual([validators[2]]);
-    expect(diverging({ formats: { wire: 2, state: 7 } })).toEqual([]);
+    expect(diverging({ formats: { wire: 2, state: 7 } })).toEqual([validators[2]]);
+    expect(diverging({ formats: { wire: 2, state: 8 } })).toEqual([]);
+  });
+
+  test('goes on to format 7 if that majority has a validator of ca58568b, and then waits for all', () => {
+    const { machine, declare } = group();
+    declare(0, withoutAbsent);
+    declare(1, [goingOn(7), ...upTo7]);
+    expect(machine.format).toBe(7);
+    declare(1, today);
+    expect(machine.format).toBe(7);
+    declare(2, today);
+    expect(machine.format).toBe(8);
   });
 
   test.each([
-    [6, released],
+    [7, upTo7],
+    [6, upTo6],
     [5, applications],
-  ])('goes no further than format %i with a validator of 40d65591', (format, declared) => {
+  ])('goes no further than format %i with a validator that has declared no more', (format, declared) => {
     const { machine, declare } = group();
     declare(2, declared);
     for (const at of [0, 1]) declare(at, withoutAbsent);
@@ -69,13 +83,13 @@ describe('a group without rows', () => {
   });
 });
 
-test('64 active machines do not keep a group in format 5, and only format 7 takes longer declarations', () => {
+test('64 active machines do not keep a group in format 5, which takes no longer declarations', () => {
   const { machine, declare } = group();
   const all = [...today, ...applications];
   for (const at of [0, 1, 2]) declare(at, applications);
   expect(declare(0, all)).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
   for (const at of [0, 1, 2]) declare(at, all.slice(0, 64));
-  expect([machine.format, declare(0, all)]).toMatchObject([7, { value: [undefined] }]);
+  expect([machine.format, declare(0, all)]).toMatchObject([8, { value: [undefined] }]);
 });
 
 test('a new group with 64 machines has the newest format and runs them all', async () => {

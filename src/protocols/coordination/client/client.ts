@@ -181,7 +181,9 @@ export class CommandClient {
 
   /** Returns the rules that the group follows, as its reducers see them. Rejects like `query`. */
   async features(options?: OrderingOptions): Promise<Features> {
-    return featuresOf((await this.hasFormat(newestFormat, options)) ? newestFormat : rowsFormat);
+    let format = newestFormat;
+    while (format > rowsFormat && !(await this.hasFormat(format, options))) format--;
+    return featuresOf(format);
   }
 
   /** Those of `features` that are known without asking. */

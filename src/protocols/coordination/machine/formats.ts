@@ -6,7 +6,7 @@
  * A group moves to a newer one when its validators have declared it (`migrate/declaration.ts`).
  */
 
-export const newestFormat = 7;
+export const newestFormat = 8;
 export const sessionsFormat = 7;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
@@ -123,7 +123,7 @@ export class RulesNotLoadedError extends Error {
 /** Throws unless a snapshot in this format has today's shape. Format 1 names none. */
 export function requireReadable(format = 1): void {
   if (format === 1) throw new RulesNotLoadedError(format);
-  if ([4, memoryFormat, rowsFormat, newestFormat].includes(format)) return;
+  if (format >= 4 && format <= newestFormat) return;
   throw new Error(
     `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1 and 4 to ${newestFormat}. Run that version, or see docs/contributing/compatibility.md.`,
   );

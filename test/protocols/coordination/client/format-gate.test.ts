@@ -75,7 +75,7 @@ test('a command that needs the newest format fails with advice in format 6', asy
   expect([await client.hasFormat(6), await client.hasFormat(7)]).toEqual([true, false]);
   const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
   await expect(client.submit({ kind: 'a', format: 7 })).rejects.toMatchObject(refusal);
-  world.group.format = 7;
+  world.group.format = 8;
   expect(await client.submit({ kind: 'a', format: 7 })).toMatchObject({ ok: true });
-  expect(await client.submit({ kind: 'a', format: 8 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
