@@ -12,9 +12,10 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { compareNumbers, type MessageNumber } from '../../protocols/messaging/receipts.ts';
+import { type EntryKey, entryKeys, type KeyFamily } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 
-const prefix = 'sent ';
+const noteKey = entryKeys.deliveryNote;
 const noteSchema = v.tupleWithRest([v.number(), v.number()], v.custom<NodeId>(isNodeId));
 
 export class DeliveryNotes {
@@ -29,10 +30,10 @@ export class DeliveryNotes {
   constructor(entries: SharedEntries, former: readonly FormerFeed[], settled: () => Promise<void>) {
     this.#entries = entries;
     this.#settled = settled;
-    const written = formerEntries(entries, former, prefix);
+    const written = formerEntries(entries, former, noteKey);
     for (const [key, value] of written) this.#write(key, value);
     this.isContinued = written.length > 0;
-    const notes = written.flatMap(([key]) => this.#read(key.slice(prefix.length)) ?? []);
+    const notes = written.flatMap(([key]) => this.#read(key.slice(noteKey.prefix.length)) ?? []);
     this.#oldest = notes.map(({ number }) => number).sort(compareNumbers)[0];
   }
 
@@ -43,7 +44,7 @@ export class DeliveryNotes {
 
   /** Creates the note for a receiver that has a pending message, unless it exists. */
   expect(receiver: string, number: MessageNumber): void {
-    if (this.#read(receiver) === undefined) this.#write(prefix + receiver, [...number]);
+    if (this.#read(receiver) === undefined) this.#write(noteKey(receiver), [...number]);
   }
 
   hasEnded(receiver: string, number: MessageNumber): boolean {
@@ -65,38 +66,40 @@ export class DeliveryNotes {
   /** Records that the message may reach `node`, and resolves when that is on disk. Rejects with `DATA_DIR_UNUSABLE`. */
   async sending(receiver: string, number: MessageNumber, node: NodeId): Promise<void> {
     const reached = this.reached(receiver, number);
-    if (!reached.includes(node)) this.#entries.set(prefix + receiver, [...number, ...reached, node]);
+    if (!reached.includes(node)) this.#entries.set(noteKey(receiver), [...number, ...reached, node]);
     await this.#settled();
   }
 
   ended(receiver: string, [epoch, count]: MessageNumber): void {
-    this.#write(prefix + receiver, [epoch, count + 1]);
+    this.#write(noteKey(receiver), [epoch, count + 1]);
   }
 
   /** Deletes the note of a receiver that has no pending messages. */
   forget(receiver: string): void {
-    this.#entries.delete(prefix + receiver);
+    this.#entries.delete(noteKey(receiver));
   }
 
-  #write(key: string, value: Value): void {
+  #write(key: EntryKey, value: Value): void {
     // This node may have exceeded its storage quota. Delivery continues, because receivers detect duplicates.
     attempt(() => this.#entries.set(key, value), 'LIMIT_EXCEEDED', 'PAYLOAD_TOO_LARGE', 'STOPPED');
   }
 
   #read(receiver: string): { readonly number: MessageNumber; readonly nodes: readonly NodeId[] } | undefined {
-    const { success, output } = v.safeParse(noteSchema, this.#entries.own(prefix + receiver));
+    const { success, output } = v.safeParse(noteSchema, this.#entries.own(noteKey(receiver)));
     if (!success) return undefined;
     const [epoch, count, ...nodes] = output;
     return { number: [epoch, count], nodes };
   }
 }
 
-/** Returns the entries that the previous process of this node wrote under keys with this prefix. */
+/** Returns the entries that the previous process of this node wrote under the keys of a family. */
 export function formerEntries(
   { self }: SharedEntries,
   former: readonly FormerFeed[],
-  prefix: string,
-): [string, Value][] {
+  { prefix }: KeyFamily,
+): [EntryKey, Value][] {
   const ours = former.filter(({ author, store }) => author === self && store === 'entries');
-  return ours.flatMap((feed) => [...feed.entries]).filter(([key]) => key.startsWith(prefix));
+  return ours
+    .flatMap((feed) => [...feed.entries])
+    .filter((entry): entry is [EntryKey, Value] => entry[0].startsWith(prefix));
 }

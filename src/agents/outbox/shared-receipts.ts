@@ -23,10 +23,10 @@ import {
   type Receipts,
   readTicket,
 } from '../../protocols/messaging/receipts.ts';
+import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { formerEntries } from './delivery-notes.ts';
 
-const prefix = 'applied ';
 /**
  * A node's receipts for outbox messages, one for each pair of sender and agent: about 2,000 for one sender, and 8,000
  * in all. Beyond it, the largest sender loses its oldest receipt, and that message can run again.
@@ -65,7 +65,7 @@ export class SharedReceipts implements Receipts {
 
   constructor(parts: SharedReceiptsParts) {
     this.#parts = parts;
-    for (const [key, value] of formerEntries(parts.entries, parts.former, prefix)) this.#write(key, value);
+    for (const [key, value] of formerEntries(parts.entries, parts.former, entryKeys.receipt)) this.#write(key, value);
   }
 
   find({ agent, callerNode, idempotencyKey }: Numbered): HandlerOutcome | undefined {
@@ -99,7 +99,7 @@ export class SharedReceipts implements Receipts {
     flush();
   }
 
-  #write(key: string, receipt: Value): void {
+  #write(key: EntryKey, receipt: Value): void {
     const { entries, onError } = this.#parts;
     const sender = key.split(/[ /]/, 2)[1] as string;
     const own = this.#bySender.get(sender) ?? { sender, sizes: new Map<string, number>(), bytes: 0 };
@@ -140,8 +140,8 @@ export class SharedReceipts implements Receipts {
  * Returns the key of a receipt. Messages sent on behalf of `owner` have their own key, so that a substitute cannot mark
  * the owner's messages as applied.
  */
-const keyOf = (sender: NodeId, owner: NodeId | undefined, agent: AgentId): string =>
-  `${prefix}${sender}${owner === undefined ? '' : `/${owner}`} ${agent}`;
+const keyOf = (sender: NodeId, owner: NodeId | undefined, agent: AgentId): EntryKey =>
+  entryKeys.receipt(`${sender}${owner === undefined ? '' : `/${owner}`} ${agent}`);
 
 /** Returns the fields of a receipt that follow the number if the handler threw. */
 function failureFields({ message, cause }: QuorateError): Value[] {

@@ -9,6 +9,7 @@ import type { AgentId } from '../../base/value.ts';
 import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
 import { type CommandClient, isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import { entryKeys, formerFilterKey } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { SavedAgent } from '../agents.ts';
 import { type ArchivedSave, filterSchema, pageSchema, savesSchema, sizeOf } from './commands.ts';
@@ -26,7 +27,7 @@ export interface ArchiveParts {
 }
 
 /** The entry in which a node tells the version of its filter. */
-const versionKey = 'archive';
+const versionKey = entryKeys.filterVersion;
 const noteName = 'filter';
 const tickMs = 1_000;
 const refreshMs = 30_000;
@@ -108,7 +109,7 @@ export class Archive {
     if (this.#hasRefreshed) return false;
     // This node is new or was away, and others know more.
     const { entries } = this.#parts;
-    const versions = [...entries.of(versionKey), ...entries.hiddenOf(versionKey)];
+    const versions = [versionKey, formerFilterKey].flatMap((key) => [...entries.of(key), ...entries.hiddenOf(key)]);
     return versions.some(([, version]) => typeof version === 'number' && version > this.#version);
   }
 

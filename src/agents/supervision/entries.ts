@@ -11,19 +11,20 @@ import {
 } from '../../base/encoding/value-reference.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import { extendedIn } from '../states/inline.ts';
 import { latestSave, stamp, versionVectorSchema } from '../states/version-vector.ts';
 import type { Spec } from './spec.ts';
 
-const kindPrefix = 'kind ';
-const agentPrefix = 'agent ';
+const kindPrefix = entryKeys.kind.prefix;
+const agentPrefix = entryKeys.spec.prefix;
 /** The key of a node's `Report`. */
-export const reportKey = 'supervisor';
+export const reportKey: EntryKey = entryKeys.supervisor;
 
-export const kindKey = (kind: string): string => kindPrefix + kind;
+export const kindKey = (kind: string): EntryKey => entryKeys.kind(kind);
 export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
 export const kindOfKey = (key: string): string => key.slice(kindPrefix.length);
-export const specKey = (id: AgentId): string => agentPrefix + id;
+export const specKey = (id: AgentId): EntryKey => entryKeys.spec(id);
 
 /** Release 40d65591 wrote kinds and specs that stand for no agent, to steer the nodes before it. */
 export const isPlaceholder = (key: string): boolean => key.startsWith('quorate.fence\t', key.indexOf(' ') + 1);

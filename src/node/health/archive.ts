@@ -8,8 +8,9 @@ import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { ArchiveStatus } from '../../protocols/coordination/archive/archive.ts';
 import type { ArchiveHealth, OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 
-const entryKey = 'archive';
+const entryKey = entryKeys.archive;
 const lookMs = 1_000;
 const behindMs = 15_000;
 const farBehindMs = 300_000;
@@ -77,7 +78,11 @@ function statusOf(parts: ArchiveWatchParts, wanted: string | undefined): Pick<Or
   const { self, clock, isOptional } = parts;
   const [own, entries] = [parts.own(), parts.entries.of(entryKey)];
   if (wanted === undefined && entries.size === 0) return {};
-  const validators = parts.present().map((id): ArchiveHealth['validators'][number] => {
+  const present = parts.present();
+  // A validator of 0.2.0 may overwrite its entry with a number. Only its own health then knows about its archive.
+  const known = present.filter((id) => typeof entries.get(id) !== 'number');
+  if (known.length === 0 && present.length > 0) return {};
+  const validators = known.map((id): ArchiveHealth['validators'][number] => {
     if (id === self && own !== undefined) {
       return { id, location: wanted, failure: own.failure, lagMs: own.lagMs > behindMs ? own.lagMs : undefined };
     }

@@ -4,10 +4,10 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import type { ListedAddress } from '../../protocols/coordination/group/founding.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
+import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
-
 import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
 
 /** Builds the coordination of a cluster member. Call it before the network starts. */
@@ -66,7 +66,7 @@ function listOf(
 
 /** Returns the entries that the nodes of a zone use to find its validators. */
 export function entriesOf(entries: SharedEntries, zone: string): GroupEntries {
-  const keyOf = (key: string): string => `zone/${zone}/${key}`;
+  const keyOf = (key: string): EntryKey => entryKeys.zone(`${zone}/${key}`);
   const isHere = ([node]: readonly [NodeId, unknown]): boolean => entries.zoneOf(node) === zone;
   return {
     set: (key, value) => entries.set(keyOf(key), value),

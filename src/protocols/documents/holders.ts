@@ -5,11 +5,12 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import { entryKeys } from '../sharing/entry-keys.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { nameIn } from './keys.ts';
 import { maxAnnouncedBytes } from './limits.ts';
 
-const prefix = 'document/';
+const { prefix } = entryKeys.document;
 export const storedStamp = 0;
 
 const isStamp = (value: Value): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
@@ -33,14 +34,14 @@ export class Holders {
 
   /** Returns the keys under which live nodes hold a document. */
   keysOf(name: string): string[] {
-    return [name, ...(this.#later.get(name) ?? [])].filter((key) => this.#entries.of(prefix + key).size > 0);
+    return [name, ...(this.#later.get(name) ?? [])].filter((key) => this.#entries.of(entryKeys.document(key)).size > 0);
   }
 
   #index(key: string): void {
     const name = nameIn(key);
     if (name === key) return;
     const keys = (this.#later.get(name) ?? []).filter((other) => other !== key);
-    if (this.#entries.of(prefix + key).size > 0) keys.push(key);
+    if (this.#entries.of(entryKeys.document(key)).size > 0) keys.push(key);
     if (keys.length > 0) this.#later.set(name, keys);
     else this.#later.delete(name);
   }
@@ -51,7 +52,7 @@ export class Holders {
 
   /** Returns the stamp of a live node, or undefined if it has no copy. */
   stampOf(name: string, node: NodeId = this.self): number | undefined {
-    const value = this.#entries.of(prefix + name).get(node);
+    const value = this.#entries.of(entryKeys.document(name)).get(node);
     return isStamp(value) ? value : undefined;
   }
 
@@ -59,7 +60,7 @@ export class Holders {
   others(name: string): { readonly open: readonly NodeId[]; readonly stored: readonly NodeId[] } {
     const open: NodeId[] = [];
     const stored: NodeId[] = [];
-    for (const [node, value] of this.#entries.of(prefix + name)) {
+    for (const [node, value] of this.#entries.of(entryKeys.document(name))) {
       if (node !== this.self && isStamp(value)) (value === storedStamp ? stored : open).push(node);
     }
     return { open, stored };
@@ -77,14 +78,14 @@ export class Holders {
       throw new QuorateError('LIMIT_EXCEEDED', text, { name, limit: maxAnnouncedBytes });
     }
     this.#entries.holdAll();
-    this.#entries.set(prefix + name, stamp);
+    this.#entries.set(entryKeys.document(name), stamp);
     this.#bytes += more;
     this.held.add(name);
   }
 
   withdraw(name: string): void {
     if (this.stampOf(name) === undefined) return;
-    this.#entries.delete(prefix + name);
+    this.#entries.delete(entryKeys.document(name));
     this.#bytes -= bytesOf(name);
     this.held.delete(name);
   }

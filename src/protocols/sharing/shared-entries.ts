@@ -10,6 +10,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
 import { EntriesView } from '../../crdt/feeds/entries-view.ts';
+import type { EntryKey } from './entry-keys.ts';
 
 /** Which nodes share state: only this node (nothing is sent), the nodes of its zone, or all nodes. */
 export type Scope = 'node' | 'zone' | 'cluster';
@@ -32,7 +33,7 @@ export interface SharedEntries {
    * after an idle period, and is otherwise coalesced for up to 5 ms. Writing an unchanged value does nothing.
    * Throws `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE` without writing.
    */
-  set(key: string, value: Value): void;
+  set(key: EntryKey, value: Value): void;
   delete(key: string): void;
   /**
    * A node that catches up sees an author's earlier values for a moment, in order. After this call it sees none from

@@ -15,6 +15,7 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { Allowance } from '../../p2p/limits/allowance.ts';
+import type { EntryKey } from './entry-keys.ts';
 import type { Scope, SharedEntries } from './shared-entries.ts';
 
 export interface SharedFoldTools {
@@ -25,7 +26,7 @@ export interface SharedFoldTools {
 }
 
 export interface SharedFoldOptions<Entry, Folded> {
-  readonly key: string;
+  readonly key: EntryKey;
   readonly scope: Scope;
   /** Parses another node's entry, which is untrusted input. Returns undefined if it is malformed. */
   readonly parse: (value: Value, node: NodeId) => Entry | undefined;

@@ -11,13 +11,14 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
+import { type EntryKey, entryKeys } from '../sharing/entry-keys.ts';
 import { digestOf, variableName } from './definition.ts';
 import type { Checked, Facts } from './kinds/kind.ts';
 
-export const definitionKey = (name: string): string => `d/${name}`;
-export const contributionKey = (name: string): string => `c/${name}`;
-const agreedHintPrefix = 'a/';
-export const agreedHintKey = (name: string): string => agreedHintPrefix + name;
+export const definitionKey = (name: string): EntryKey => entryKeys.definition(name);
+export const contributionKey = (name: string): EntryKey => entryKeys.contribution(name);
+const agreedHintPrefix = entryKeys.agreedHint.prefix;
+export const agreedHintKey = (name: string): EntryKey => entryKeys.agreedHint(name);
 
 /** Twice as many as a node has variables. With the longest names, they take an eighth of a node's store. */
 const maxFormerHints = 2_000;
@@ -26,7 +27,7 @@ const maxFormerHints = 2_000;
  * Returns the keys of the agreement hints that any node had published when this node last ran.
  * The number is bounded, because other nodes may have written any number. Hints of this node's variables come first.
  */
-export function formerHints(former: readonly FormerFeed[], self: NodeId): readonly string[] {
+export function formerHints(former: readonly FormerFeed[], self: NodeId): readonly EntryKey[] {
   const feeds = former.filter(({ store }) => store === 'variables');
   const namesIn = ({ entries }: FormerFeed): string[] =>
     [...entries.keys()]

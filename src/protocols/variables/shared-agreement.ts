@@ -6,6 +6,7 @@
  */
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { EntryKey } from '../sharing/entry-keys.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { Agreed } from './agreed/agreements.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
@@ -25,7 +26,7 @@ export interface SharedAgreementOptions<T> {
 
 export class SharedAgreement<T> {
   readonly #options: SharedAgreementOptions<T>;
-  readonly #hintKey: string;
+  readonly #hintKey: EntryKey;
   readonly #unwatch: () => void;
   #unfollow: (() => void) | undefined;
   #agreed: AgreedValue<T> | undefined;

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../src/base/value.ts';
+import type { EntryKey } from '../../../src/protocols/sharing/entry-keys.ts';
 import type { Scope } from '../../../src/protocols/sharing/shared-entries.ts';
 import { SharedFold, type SharedFoldOptions } from '../../../src/protocols/sharing/shared-fold.ts';
 import { type SharedNode, SharedWorld } from '../../simulation/sharing/shared-world.ts';
@@ -20,7 +21,7 @@ function numbersAt(
   const fold = new SharedFold<number, Numbers>(
     { entries, clock: entries.clock, onError },
     {
-      key: 'k',
+      key: 'k' as EntryKey,
       scope: 'cluster',
       parse: (value) => {
         parsed.push(value);

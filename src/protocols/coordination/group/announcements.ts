@@ -12,6 +12,7 @@ import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxValidators, quorum, resilienceProblem } from '../../pbft/quorum.ts';
+import { entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf, integer } from '../machine/shapes.ts';
 
@@ -35,7 +36,7 @@ export interface SplitBrain {
   readonly givesWay: boolean;
 }
 
-const entriesKey = 'validators';
+const entriesKey = entryKeys.validators;
 /** A group gives way for this long after its rival was last seen, so that a flapping link does not let both groups order. */
 const holdMs = 60_000;
 

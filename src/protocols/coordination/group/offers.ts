@@ -5,12 +5,13 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isValidator } from '../../pbft/group.ts';
+import { entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import type { AwaitedCandidate } from '../coordination.ts';
 import { bytesOf } from '../machine/shapes.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 
-const entriesKey = 'offer';
+const entriesKey = entryKeys.offer;
 
 const offerSchema = v.object({
   /** The group that the member follows. */
@@ -23,7 +24,7 @@ const offerSchema = v.object({
   k: v.optional(v.boolean()),
 });
 
-const awaitedKey = 'awaited';
+const awaitedKey = entryKeys.awaited;
 const maxAwaited = 4;
 const maxFailureLength = 256;
 

@@ -9,6 +9,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { every, type Timer } from '../../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { type Group, quorumOf } from '../../pbft/group.ts';
+import { entryKeys } from '../../sharing/entry-keys.ts';
 import type { GroupEntries } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { GroupFinder } from './finder.ts';
@@ -61,7 +62,7 @@ export function reasonToSwitch(facts: SwitchFacts): SwitchReason | undefined {
   return facts.isAsked ? 'asked' : undefined;
 }
 
-const entriesKey = 'follow';
+const entriesKey = entryKeys.follow;
 /** How long an operator's request stands. It must not decide a later split brain. */
 const askedMs = 60_000;
 const lookMs = 250;

@@ -3,6 +3,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { AgentBreakerStatus, BreakerChange, BreakerState, CallVerdict } from './breaker.ts';
@@ -263,6 +264,6 @@ export class AgentBreaker {
   }
 }
 
-export function breakerKey(id: string, agent: AgentId): string {
-  return `breaker/${keyPart(id)}/${agent}`;
+export function breakerKey(id: string, agent: AgentId): EntryKey {
+  return entryKeys.breaker(`${keyPart(id)}/${agent}`);
 }

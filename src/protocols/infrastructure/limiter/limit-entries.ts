@@ -5,6 +5,7 @@ import * as v from 'valibot';
 import { knownZone } from '../../../base/checks/time-zones.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
+import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
 
 export interface LimitEntry {
   /** The rate per second that the node claims. It never admits more. */
@@ -36,8 +37,8 @@ export function encodeLimitEntry({ share, demand, crowded }: LimitEntry): Value 
 }
 
 /** Returns the entry key. It is unique up to hash collisions, because the parts contain no slashes. */
-export function limitKey(id: string, key: string): string {
-  return key === '' ? `limit/${part(id)}` : `limit/${part(id)}/${part(key)}`;
+export function limitKey(id: string, key: string): EntryKey {
+  return entryKeys.limit(key === '' ? part(id) : `${part(id)}/${part(key)}`);
 }
 
 /** The options that must be equal on all nodes that share a limit. */
@@ -53,8 +54,8 @@ const configSchema = v.strictObject({
 export type SharedConfig = v.InferOutput<typeof configSchema>;
 
 /** Returns the key under which a node publishes the options of a limit. */
-export const configKey = (id: string): string => `${configPrefix}${part(id)}`;
-export const configPrefix = 'terms/';
+export const configKey = (id: string): EntryKey => entryKeys.limitTerms(part(id));
+export const configPrefix: string = entryKeys.limitTerms.prefix;
 
 export function parseConfig(value: Value): SharedConfig | undefined {
   const parsed = v.safeParse(configSchema, value);
@@ -75,7 +76,7 @@ export function differenceOf(here: SharedConfig, there: SharedConfig): string {
 }
 
 /** Returns the key under which nodes publish pauses of a limit. */
-export const pauseKey = (id: string): string => `pause/${part(id)}`;
+export const pauseKey = (id: string): EntryKey => entryKeys.limitPause(part(id));
 
 /**
  * The pause of a rate limiter. A longer one is shortened.

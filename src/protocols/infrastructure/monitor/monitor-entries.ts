@@ -8,12 +8,13 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
 import type { Measured } from './aggregate.ts';
 import { type AlertState, changesPerIncident } from './incident.ts';
 import { decodeSketch, encodeSketch } from './sketch-bytes.ts';
 
-export const monitorKey = (id: string): string => `monitor/${id}`;
-export const alertKey = (id: string): string => `alert/${id}`;
+export const monitorKey = (id: string): EntryKey => entryKeys.monitor(id);
+export const alertKey = (id: string): EntryKey => entryKeys.alert(id);
 
 /** How far another node's timestamp may be ahead of this node's clock, in milliseconds. */
 export const maxAheadMs = 60_000;

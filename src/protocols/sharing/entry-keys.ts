@@ -1,0 +1,50 @@
+/**
+ * Every key of the shared entries. A node has one value under a key, so two modules with the same key would overwrite
+ * each other. `SharedEntries.set` therefore takes only keys from this table. A test holds that no two rows overlap, and
+ * that each row belongs to one module. The keys are on the wire, so a released one keeps its meaning.
+ */
+
+declare const declared: unique symbol;
+export type EntryKey = string & { readonly [declared]: true };
+
+/** Makes the keys that begin with one prefix. */
+export interface KeyFamily {
+  (name: string): EntryKey;
+  readonly prefix: string;
+}
+
+const single = (key: string): EntryKey => key as EntryKey;
+const family = (prefix: string): KeyFamily => Object.assign((name: string) => single(prefix + name), { prefix });
+
+export const entryKeys = {
+  // The group of a zone has these five keys within the family `zone`.
+  validators: single('validators'),
+  offer: single('offer'),
+  awaited: single('awaited'),
+  follow: single('follow'),
+  archive: single('archive'),
+  zone: family('zone/'),
+
+  supervisor: single('supervisor'),
+  kind: family('kind '),
+  spec: family('agent '),
+  filterVersion: single('filter'),
+  deliveryNote: family('sent '),
+  receipt: family('applied '),
+  document: family('document/'),
+
+  breaker: family('breaker/'),
+  limit: family('limit/'),
+  limitTerms: family('terms/'),
+  limitPause: family('pause/'),
+  monitor: family('monitor/'),
+  alert: family('alert/'),
+
+  // Variables have a store of their own.
+  definition: family('d/'),
+  contribution: family('c/'),
+  agreedHint: family('a/'),
+} as const;
+
+/** Running nodes of 0.2.0 write their filter's version here, over their entry about the archive. It is only read. */
+export const formerFilterKey: string = entryKeys.archive;
