@@ -22,6 +22,8 @@ export {
   type ArchiveRestoreOptions,
   listArchive,
   restoreFromArchive,
+  type VerifiedArchive,
+  verifyArchive,
 } from './node/backup/from-archive.ts';
 export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './node/backup/recover.ts';
 export { checkStoredFiles } from './node/backup/stored-files.ts';

@@ -1,5 +1,5 @@
 /** Real nodes that are restored from an archive in a folder. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
@@ -8,6 +8,7 @@ import { listArchive, restoreFromArchive } from '../../src/node/backup/from-arch
 import { ArchivePart } from '../../src/protocols/coordination/archive/part.ts';
 import { deleteAncestors } from '../../src/protocols/coordination/archive/retention.ts';
 import { openArchiveStores } from '../../src/storage/objects/open.ts';
+import { run } from '../cli/ran.ts';
 import { directory, failure, node } from './mesh-nodes.ts';
 
 const text = (seed: number) => Buffer.from(seededRng(seed).bytes(600_000)).toString('base64');
@@ -76,6 +77,27 @@ it('a restored node that is started without its archive says so when a large val
   await restoreFromArchive(archive, dataDir);
   const second = await node({ dataDir, coordination: { timeoutMs } });
   expect((await failure(values(second).get('a'), 'ARCHIVE_UNAVAILABLE')).message).toContain('Set archive');
+});
+
+it('a damaged value is named by a rehearsal, a listing and a restore, and else by the restored mesh', async () => {
+  const { archive, stores, found, restore } = await place();
+  const first = await found('first');
+  await write(first, 'a', 1);
+  await first.stop();
+  const objects = () => Array.fromAsync(stores.root.list(''));
+  const ask = (flag: string) => run('restore', '--from', archive, flag);
+  const before = await objects();
+  expect(await ask('--verify')).toMatchObject({ code: 0, out: expect.stringContaining('Nothing is lost') });
+  expect((await ask('--list')).code).toBe(0);
+  expect(await objects()).toEqual(before);
+
+  for (const { key, bytes } of before) if (bytes > 100_000) truncateSync(join(archive, key), bytes - 1);
+  const loss = 'the archive lacks 1 of the large values in use';
+  expect(await ask('--verify')).toMatchObject({ code: 1, out: expect.stringContaining(loss) });
+  expect(await ask('--list')).toMatchObject({ code: 1, out: expect.stringContaining('blocks of large values') });
+  expect((await restoreFromArchive(archive, join(archive, '../checked'))).losses).toEqual([loss]);
+  const quick = await restore('quick', { checkValues: false });
+  await expect.poll(() => JSON.stringify(quick.health().findings)).toMatch(/large value/);
 });
 
 it('neither a drill nor another mesh with the same prefix harms a running one', async () => {

@@ -17,10 +17,12 @@ import { describeRecovery, machineModules, machinesIn, startLine } from './backu
 
 const ofArchive = {
   list: option('--list', 'only show the meshes in the archive, and the times that can be restored', flag),
+  verify: option('--verify', 'only rehearse: read and check all that a restore needs, and write nothing', flag),
   at: option('--at <time>', 'the point to restore, such as 2026-03-01T09:00Z (default: the latest)', moment),
   mesh: option('--mesh <name>', 'the mesh to restore, if the archive has several', text),
   group: option('--group <id>', 'the group of validators to restore, as --list shows it', text),
   full: option('--full', 'also download all large values, so that the mesh does not need the archive', flag),
+  quick: option('--quick', 'do not read the large values, so damaged ones are not reported', flag),
   load: machineModules,
 };
 
@@ -49,7 +51,8 @@ export const restore = command({
 To bring back a whole mesh from a file, use 'quorate recover --backup'.
 
 A restore exits with 0 even if some data was lost, so scripts should read
-'losses' from --json. --list exits with 1 if a group cannot be restored.`,
+'losses' from --json. --verify exits with 1 on any loss, and --list if it
+finds a group damaged.`,
   summary: 'restore from a backup or an archive',
   input,
   isOffline: true,
@@ -58,6 +61,7 @@ A restore exits with 0 even if some data was lost, so scripts should read
     if (from === undefined) await fromFile(options, context);
     else if (file !== undefined) throw wrong('Choose one source: a backup file, or an archive with --from.');
     else if (validator !== undefined) throw wrong('--validator is for a backup file. Leave it out with --from.');
+    else if (options.verify) return verify(from, options, context);
     else if (list) return listParts(from, options, context);
     else await fromArchive(from, options, context);
     return exitCodes.ok;
@@ -91,15 +95,13 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
     name = onlyMesh(url, chosen(url, await listArchive(url, key), options));
     dataDir = await vacantDataDir(...name.split('/'));
   }
-  if (options.at !== undefined && options.at > Date.now()) {
-    const at = new Date(options.at).toISOString();
-    terminal.err(`--at ${at} is in the future, so this restores the latest point. Check the date and its zone.\n`);
-  }
+  warnOfFuture(options, terminal);
   const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full });
-  const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines });
+  const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines, checkValues: !options.quick });
   const { id, mesh, zone, group, asOf, losses } = restored;
   const lines = [
     ...describeRecovery(dataDir, restored, { ...options, archive: url }),
+    ...(options.quick && !options.full ? ['The large values were not checked. The running mesh does that.'] : []),
     `A program needs the same archive${options.dataDir === undefined ? '' : `, and dataDir: ${JSON.stringify(resolve(dataDir))}`}.`,
     'When it runs, start the other hosts with empty data directories. Do not restore them too.',
     "The archive holds no exclusions and no network key. Use the latest key, and repeat each 'quorate access exclude'.",
@@ -107,17 +109,47 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
   terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
 }
 
+function warnOfFuture({ at }: Options, terminal: CommandContext['terminal']): void {
+  if (at === undefined || at <= Date.now()) return;
+  const time = new Date(at).toISOString();
+  terminal.err(`--at ${time} is in the future, so this restores the latest point. Check the date and its zone.\n`);
+}
+
+async function verify(url: string, options: Options, { terminal, json }: CommandContext): Promise<number> {
+  const stray = (['list', 'quick'] as const).find((name) => options[name]);
+  if (stray !== undefined) throw wrong(`--verify reads all of one point. Leave out --${stray}.`);
+  const { verifyArchive } = await import('../../admin.ts');
+  warnOfFuture(options, terminal);
+  const verified = await verifyArchive(url, {
+    ...given({ at: options.at, mesh: options.mesh, group: options.group }),
+    ...keyIn(options.encryptionKeyFile),
+    machines: await machinesIn(options.load),
+  });
+  const { mesh, group, asOf, losses } = verified;
+  const state =
+    asOf === 0 ? 'nothing had been agreed' : `a restore has what was agreed until ${new Date(asOf).toISOString()}`;
+  const verdict =
+    losses.length === 0
+      ? 'Nothing is lost.'
+      : `But ${losses.join('; ')}. Put the objects back, or try another point with --at.`;
+  const text = printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}: ${state}.\n${verdict}`);
+  terminal.out(`${json ? toJson(verified) : text}\n`);
+  return losses.length === 0 ? exitCodes.ok : exitCodes.failure;
+}
+
 async function listParts(url: string, options: Options, { terminal, json }: CommandContext): Promise<number> {
   const { listArchive } = await import('../../admin.ts');
   const parts = chosen(url, await listArchive(url, keyIn(options.encryptionKeyFile)), options);
   for (const part of parts) terminal.out(`${json ? toJson(part) : describe(part)}\n`);
-  return parts.some(({ failure }) => failure !== undefined) ? exitCodes.failure : exitCodes.ok;
+  return parts.some(({ failure, damage }) => (failure ?? damage) !== undefined) ? exitCodes.failure : exitCodes.ok;
 }
 
-function describe({ mesh, group, restoredFrom, earliest, latest, failure }: Part): string {
+function describe({ mesh, group, restoredFrom, earliest, latest, failure, damage, unchecked }: Part): string {
   const times = failure ?? `${new Date(earliest).toISOString()} to ${new Date(latest).toISOString()}`;
   const origin = restoredFrom === undefined ? '' : `, restored from ${restoredFrom.slice(0, 8)}`;
-  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}${origin}: ${times}`);
+  const doubt = damage ?? (unchecked && `not read: ${unchecked}`);
+  const note = doubt === undefined ? '' : ` (${doubt}; check with --verify)`;
+  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}${origin}: ${times}${note}`);
 }
 
 /** Returns the parts that the flags select. Throws `NOT_FOUND` if there is none. */

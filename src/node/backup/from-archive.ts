@@ -7,43 +7,23 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-file.ts';
-import { withMachineForLog } from '../../migrate/load.ts';
 import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { chunksFrom, inParallel } from '../../protocols/coordination/archive/blocks.ts';
-import { damagedArchive } from '../../protocols/coordination/archive/format.ts';
-import { type ArchivePart, blocksOf } from '../../protocols/coordination/archive/part.ts';
-import { replayArchive } from '../../protocols/coordination/archive/replay.ts';
 import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
 import { continueGroup } from '../../protocols/coordination/group/recovery.ts';
-import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
-import { ColdMarks } from '../../protocols/coordination/values/cold-marks.ts';
-import { holderOf } from '../../protocols/coordination/values/released-values.ts';
-import { dataPartsOf } from '../../protocols/coordination/values/tree-walk.ts';
-import { ValueStore } from '../../protocols/coordination/values/value-store.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
-import type { ChunkStore, Hash } from '../../storage/chunk-store.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';
-import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
 import { storeFile } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
-import { chooseGroup, failureOf, groupsIn, iso } from './archived-groups.ts';
-import { restoreNamedStates, valuesAtOnce } from './named-states.ts';
+import { chooseGroup, groupsIn } from './archived-groups.ts';
+import { pointOf, readContents, rehearse, replayPoint } from './archived-point.ts';
 import { NewStores } from './new-stores.ts';
-import {
-  explainReplay,
-  machinesArgument,
-  type RecoveredNode,
-  reducersWith,
-  requireClock,
-  requireNoNode,
-  writeGroup,
-} from './recover.ts';
+import { machinesArgument, type RecoveredNode, requireClock, requireNoNode, writeGroup } from './recover.ts';
+import { survey } from './survey.ts';
 
 export interface ArchiveRestoreOptions {
   /** The point to restore. Default: the latest, which a time in the future also gives. */
@@ -54,6 +34,8 @@ export interface ArchiveRestoreOptions {
   readonly group?: string | undefined;
   /** Also copies the large values, so that the node needs no archive. Default false: they come when they are read. */
   readonly full?: boolean | undefined;
+  /** False saves reading the large values, but `losses` then misses damaged ones. Default true. `full` always reads them. */
+  readonly checkValues?: boolean | undefined;
   /** The state machines that the mesh runs, as in `coordination.machines`. Default none. */
   readonly machines?: readonly DefinedStateMachine[] | undefined;
   /** Opens the archive, and encrypts the new directory. Default: the variables, as in `createMesh`. */
@@ -69,8 +51,23 @@ export interface ArchivedGroup {
   /** The points that can be restored, in milliseconds since 1970. */
   readonly earliest: number;
   readonly latest: number;
-  /** Why it cannot be restored. */
+  /** Why its latest point cannot be restored. */
   readonly failure?: string;
+  /** Set if blocks of large values are missing or were changed. `verifyArchive` says whether a point needs them. */
+  readonly damage?: string;
+  /** What the listing did not read of the latest point. `verifyArchive` reads it. */
+  readonly unchecked?: string;
+}
+
+/** What a restore of one point would give. */
+export interface VerifiedArchive {
+  /** As in `ArchivedGroup`. */
+  readonly mesh: string;
+  readonly group: string;
+  /** When the last command of that point was agreed, in milliseconds since 1970. 0 if there was none. */
+  readonly asOf: number;
+  /** What a restore would lack. Empty if the point is whole. */
+  readonly losses: readonly string[];
 }
 
 const encryptionKey = v.optional(v.union([v.string(), v.array(v.string())], 'must be a key, or a list of keys'));
@@ -87,11 +84,15 @@ const restoreArguments = v.object({
   mesh: v.optional(v.string('must be the name of a mesh')),
   group: v.optional(v.string('must be the start of the id of a group')),
   full: v.optional(v.boolean('must be true or false'), false),
+  checkValues: v.optional(v.boolean('must be true or false')),
   machines: machinesArgument,
   encryptionKey,
 });
 
-/** Lists what an archive can restore, oldest first. Throws `ARCHIVE_UNAVAILABLE`. */
+/**
+ * Lists what an archive can restore, oldest first. Of each group's latest point it checks the snapshot, the log and up
+ * to 64 MiB of blocks. Throws `ARCHIVE_UNAVAILABLE`.
+ */
 export async function listArchive(
   url: string,
   options: Pick<ArchiveRestoreOptions, 'encryptionKey'> = {},
@@ -102,7 +103,6 @@ export async function listArchive(
     const groups: ArchivedGroup[] = [];
     for (const found of await groupsIn(stores)) {
       const { definition, part, earliest, last } = found;
-      const failure = await failureOf(found);
       const latest = Math.max(earliest, Math.floor(last.modifiedAt));
       groups.push({
         mesh: definition.name,
@@ -110,7 +110,7 @@ export async function listArchive(
         ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
         earliest,
         latest,
-        ...(failure !== undefined && { failure }),
+        ...(await survey(found)),
       });
     }
     return groups;
@@ -155,11 +155,9 @@ async function restore(
   dataDir: string,
   options: v.InferOutput<typeof restoreArguments>,
 ): Promise<RecoveredNode> {
-  const { at = Number.POSITIVE_INFINITY, machines, full } = options;
-  const { definition: former, part } = await chooseGroup(archive, { ...options, at });
-  const base = await part.base(({ writtenAt }) => writtenAt <= at);
-  if (base === undefined)
-    throw damagedArchive(part.store.location, 'no snapshot before that point is sound. Try another point');
+  const { at = Number.POSITIVE_INFINITY, machines, full, checkValues = true } = options;
+  const point = await pointOf(await chooseGroup(archive, { ...options, at }), at);
+  const former = point.definition;
   const lock = await lockDataDir(dataDir);
   try {
     await requireNoNode(dataDir);
@@ -170,43 +168,26 @@ async function restore(
     const paths = new Map([[statesName, join(dataDir, statesName)]]);
     for (const name of ['rows', 'values'] as const) paths.set(name, await storeFile(dataDir, next, name));
     await stores.fill({ batches: [] }, paths, cipher);
-    const tree = new RowTree(stores.get('rows'));
-    const { machine, state, envelopes, blocks, gapUntil } = await replayArchive({
-      part,
-      base,
-      at,
-      tree,
-      definition: former,
-      withMachine: (begin) => withMachineForLog(reducersWith(machines), begin, { tree }),
-    }).catch(explainReplay);
+    const replayed = await replayPoint(point, stores.get('rows'), machines);
+    const { machine, state } = replayed;
     const wallMs = realClock.wallNow();
     const recovery = requireClock(continueGroup({ former, machine, founder, wallMs }, state), wallMs);
-    const homes = await blocksOf(archive, recovery.definition.recovers);
-    const missing = await restoreValues(machine.values, homes, stores.get('values'), full);
-    const [mesh = '', zone] = former.name.split('/');
-    const feedFile = Buffer.concat([feedFileHead, ...envelopes.map((one) => feedRecord(one, cipher))]);
-    const stateless = await restoreNamedStates({
-      feeds: readFeedFile(feedFile, mesh, cipher).feeds,
-      agreed: machine.values,
-      part,
-      blocks,
-      isZone: zone !== undefined,
-      disk: stores.get(statesName),
+    const whenCold = checkValues ? 'checked' : 'unread';
+    const { losses, feedFile } = await readContents({
+      archive,
+      point,
+      replayed,
+      cipher,
+      next: recovery.definition,
+      values: full ? 'copied' : whenCold,
+      disks: { values: stores.get('values'), states: stores.get(statesName) },
     });
     await stores.keep();
     await writeGroup(dataDir, '', recovery, {}, cipher);
     await replaceWhole(join(dataDir, feedsName), feedFile);
     // The key comes last, so the same command works again after an interruption.
     await replaceIdentity(dataDir, founder, cipher);
-    const losses = [
-      ...(missing > 0 ? [`the archive lacks ${missing} of the large values in use`] : []),
-      ...(stateless.length > 0
-        ? [
-            `the archive lacks the latest state of ${stateless.length} of the agents, such as ${stateless.slice(0, 5).join(', ')}`,
-          ]
-        : []),
-      ...(gapUntil === undefined ? [] : [`the archive has no points between ${iso(state.time)} and ${iso(gapUntil)}`]),
-    ];
+    const [mesh = '', zone] = former.name.split('/');
     return { id: founder.id, mesh, zone, group: idOf(recovery.definition), asOf: state.time, losses };
   } catch (error) {
     throw error instanceof QuorateError ? error : unusable(dataDir, error);
@@ -215,35 +196,24 @@ async function restore(
   }
 }
 
-/** Copies the values in use, or marks them as cold. Returns how many the archive lacks. */
-async function restoreValues(
-  known: MachineValues,
-  homes: ReadonlyMap<Hash, ArchivePart>,
-  disk: ChunkStore,
-  isFull: boolean,
-): Promise<number> {
-  function* used(): Generator<KnownValue> {
-    for (let some = known.after(undefined, 256); some.length > 0; some = known.after(some.at(-1), 256)) {
-      yield* some.filter(({ state }) => state === 'used');
-    }
+/**
+ * Rehearses `restoreFromArchive`: it reads and checks all that the point needs, and writes nothing. It throws where the
+ * restore would, and is safe beside the running mesh. The rows are in memory meanwhile, but the large values are not.
+ *
+ * @example
+ * const { losses } = await verifyArchive('s3://bucket/prod');
+ */
+export async function verifyArchive(
+  url: string,
+  options: Omit<ArchiveRestoreOptions, 'full' | 'checkValues'> = {},
+): Promise<VerifiedArchive> {
+  const checked = checkCall('verifyArchive', v.omit(restoreArguments, ['full', 'checkValues']), options);
+  const { at = Number.POSITIVE_INFINITY, machines } = checked;
+  const archive = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
+  try {
+    const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
+    return { mesh: point.definition.name, group: point.part.group, ...(await rehearse(archive, point, machines)) };
+  } finally {
+    archive.root.close();
   }
-  let missing = 0;
-  if (!isFull) {
-    const marks = new ColdMarks(disk);
-    for (const value of used()) {
-      if (homes.has(value.hash)) marks.set(value, true);
-      else missing += 1;
-    }
-    return missing;
-  }
-  const values = new ValueStore(disk, realClock);
-  const copy = async (value: KnownValue): Promise<void> => {
-    const fetch = chunksFrom(async (hash) => homes.get(hash)?.block(hash));
-    // The lists are read first, because data is found only through them.
-    await dataPartsOf(value, fetch);
-    values.hold(value, holderOf(value));
-    if ((await values.fill(value, fetch)) !== 'whole') missing += 1;
-  };
-  await inParallel(used(), copy, valuesAtOnce);
-  return missing;
 }
