@@ -52,7 +52,7 @@ To bring back a whole mesh from a file, use 'quorate recover --backup'.
 
 A restore exits with 0 even if some data was lost, so scripts should read
 'losses' from --json. --verify exits with 1 on any loss, and --list if it
-finds a group damaged.`,
+finds damage in a group's latest point.`,
   summary: 'restore from a backup or an archive',
   input,
   isOffline: true,

@@ -102,7 +102,8 @@ export async function listArchive(
   try {
     const groups: ArchivedGroup[] = [];
     for (const found of await groupsIn(stores)) {
-      const { definition, part, earliest, last } = found;
+      const { definition, part, last } = found;
+      const { earliest = found.earliest, ...flaws } = await survey(found);
       const latest = Math.max(earliest, Math.floor(last.modifiedAt));
       groups.push({
         mesh: definition.name,
@@ -110,7 +111,7 @@ export async function listArchive(
         ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
         earliest,
         latest,
-        ...(await survey(found)),
+        ...flaws,
       });
     }
     return groups;

@@ -22,7 +22,7 @@ import { type FoundGroup, iso } from './archived-groups.ts';
 const mostRead = { bytes: 64 << 20, blocks: 2_048 };
 
 /** `ArchivedGroup` describes these. */
-type Survey = Partial<Record<'failure' | 'damage' | 'unchecked', string>>;
+type Survey = Partial<Record<'failure' | 'damage' | 'unchecked', string> & { earliest: number }>;
 
 export async function survey(found: Pick<FoundGroup, 'part' | 'definition'>): Promise<Survey> {
   const { part, definition } = found;
@@ -46,6 +46,7 @@ export async function survey(found: Pick<FoundGroup, 'part' | 'definition'>): Pr
       ...(base.snapshot.borrows ? ['the large values of the group that it was restored from'] : []),
     ];
     return {
+      earliest: await earliestSound(part, base),
       ...(lost.size > 0 && { damage: `${lost.size} of the blocks of large values are missing or were changed` }),
       ...(unchecked.length > 0 && { unchecked: unchecked.join(', and ') }),
     };
@@ -53,6 +54,14 @@ export async function survey(found: Pick<FoundGroup, 'part' | 'definition'>): Pr
     if (isQuorateError(error, 'KEY_INVALID') || isDamagedArchive(error)) return { failure: messageOf(error) };
     throw error;
   }
+}
+
+async function earliestSound(part: ArchivePart, newest: Base): Promise<number> {
+  for (const name of (await Array.fromAsync(part.snapshots())).reverse()) {
+    const base = await part.baseNamed(name);
+    if (base !== undefined) return base.entry.writtenAt;
+  }
+  return newest.entry.writtenAt;
 }
 
 const broken = (key: string, soundUntil: number): string =>

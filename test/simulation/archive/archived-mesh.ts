@@ -13,7 +13,9 @@ import { Archiver } from '../../../src/protocols/coordination/archive/archiver.t
 import { chunksFrom } from '../../../src/protocols/coordination/archive/blocks.ts';
 import { replayArchive } from '../../../src/protocols/coordination/archive/replay.ts';
 import { assemble } from '../../../src/protocols/coordination/values/tree-walk.ts';
+import type { EncryptionKeys } from '../../../src/storage/encryption/keys.ts';
 import type { ObjectInfo, ObjectStore } from '../../../src/storage/objects/object-store.ts';
+import { archiveStoresOn } from '../../../src/storage/objects/open.ts';
 import { RowTree } from '../../../src/storage/tree/row-tree.ts';
 import { resolveSimulation, type SimulationOptions } from '../../../src/testing/options.ts';
 import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
@@ -48,6 +50,7 @@ export async function archivedMesh(
     keepMs = 7 * 86_400_000,
     coldAfterMs = 3_600_000,
     skewMs = 0,
+    keys = undefined as EncryptionKeys | undefined,
     objects = [] as Iterable<readonly [string, Uint8Array]>,
   } = {},
 ) {
@@ -73,7 +76,7 @@ export async function archivedMesh(
     return {
       makeArchive(source) {
         const archiver = new Archiver(source, {
-          stores,
+          stores: keys ? archiveStoresOn(stores.root, keys, { clock: network.clock }) : stores,
           keepMs,
           coldAfterMs,
           journal,

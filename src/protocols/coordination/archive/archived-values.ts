@@ -84,24 +84,22 @@ export class ArchivedValues implements ValueArchive {
     const packed = new Map(
       blocks.filter(({ children }) => children.length === 1).map(({ hash }) => [packName(hash), hash]),
     );
-    // The store has checked each upload against its checksum. Only a malicious writer could have sent other bytes.
-    const trustsWriter = source.replica().state.group.f === 0;
     let isWhole = blocks.length > 0;
     await inParallel(
       blocks,
       async ({ hash, children }) => {
-        const key = blockKey(hash);
-        if (trustsWriter && (await part.store.stat(key, signal)) !== undefined) return;
         const list = packed.get(hash);
         const read = async (from: FetchChunks): Promise<ReadonlyMap<Hash, Uint8Array> | undefined> => {
           if (list !== undefined) return packFrom(from, list);
           const block = await blocksFrom(from, ofChunk)(hash);
           return [block?.children.join(), packName(hash)].includes(children.join()) ? block?.chunks : undefined;
         };
-        if ((await read(fetchFrom(await part.block(hash, signal)))) !== undefined) return;
+        const isStored = async (): Promise<boolean> =>
+          (await read(fetchFrom(await part.block(hash, signal)))) !== undefined;
+        if (await isStored()) return;
         const own = await read(fetch);
-        if (own === undefined) isWhole = false;
-        else await part.store.put(key, encodeBlock([...own.values()], 0), signal);
+        if (own !== undefined) await part.store.put(blockKey(hash), encodeBlock([...own.values()], 0), signal);
+        if (own === undefined || !(await isStored())) isWhole = false;
       },
       checksAtOnce,
     );

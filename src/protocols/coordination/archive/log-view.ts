@@ -3,7 +3,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Position } from '../../../crdt/feeds/replicas.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import type { Batch } from '../../pbft/messages.ts';
-import type { ArchivedSnapshot, BlockLinks, SignedEntry } from './format.ts';
+import { type ArchivedSnapshot, type BlockLinks, type SignedEntry, snapshotKey } from './format.ts';
 
 /** The batches whose digests are kept, for a validator that executes them later than the writer. */
 const maxDigests = 16_384;
@@ -14,8 +14,10 @@ export interface Generation extends Pick<ArchivedSnapshot, 'from' | 'borrows' | 
   readonly writtenAt: number;
   /** The size of the entries since. */
   logBytes: number;
-  /** Set by a validator which finds that the store has lost some of it. */
-  isDamaged?: true;
+  /** The name of the snapshot in the store. */
+  readonly key: string;
+  /** What this validator has found that the store has lost of it. */
+  lacks?: string;
 }
 
 export class LogView {
@@ -33,17 +35,23 @@ export class LogView {
   readonly blocks = new Map<Hash, readonly Hash[]>();
   readonly feeds = new Map<NodeId, Position>();
   readonly #digests = new Map<number, Hash>();
+  readonly #entries = new Map<number, Hash>();
+  readonly #reused = new Set<Hash>();
 
   /** `snapshot` is the one that the entry names, if it could be read. */
   apply(entry: SignedEntry, snapshot: ArchivedSnapshot | undefined): void {
     const { number, writtenAt, hash, author, seq, time, batches } = entry;
     const follows = entry.previous === this.hash && seq - batches.length === this.seq;
-    if (snapshot !== undefined) {
+    const [named] = entry.snapshot;
+    this.#entries.set(number, hash);
+    this.#entries.delete(number - maxDigests);
+    if (snapshot !== undefined && named !== undefined) {
       const standsAlone = snapshot.from === number;
       if (standsAlone) this.#digests.clear();
       this.isSound = standsAlone || this.number === 0 || (this.isSound && follows);
       const { from, borrows, rowBytes } = snapshot;
-      this.generation = { number, writtenAt, from, borrows, rowBytes, logBytes: 0 };
+      const key = snapshotKey({ number, writtenAt, ...named });
+      this.generation = { key, number, writtenAt, from, borrows, rowBytes, logBytes: 0 };
       this.blocks.clear();
     } else if (!follows || entry.snapshot.length > 0) this.isSound = false;
     else if (this.generation !== undefined) this.generation.logBytes += entry.bytes;
@@ -69,6 +77,24 @@ export class LogView {
   /** Returns true if the log has another history than the one in which this batch was decided. */
   contradicts(seq: number, { digest, time }: Pick<Batch, 'digest' | 'time'>): boolean {
     return seq <= this.seq && (time > this.time || (this.#digests.get(seq) ?? digest) !== digest);
+  }
+
+  /** Returns false if another entry had this number when the log was read or written. */
+  agreesWith({ number, hash }: SignedEntry): boolean {
+    return (this.#entries.get(number) ?? hash) === hash;
+  }
+
+  /** Returns true if a writer may leave out this block. The audit then reads it soon, while the disks still have it. */
+  reuse(hash: Hash): boolean {
+    if (this.blocks.has(hash)) this.#reused.add(hash);
+    return this.blocks.has(hash);
+  }
+
+  /** Returns the blocks that were left out since the last call. */
+  takeReused(): BlockLinks[] {
+    const reused = this.below(this.#reused);
+    this.#reused.clear();
+    return reused;
   }
 
   /** Returns these blocks and all below them, children first. Unknown ones are left out. */

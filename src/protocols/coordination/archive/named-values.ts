@@ -11,10 +11,10 @@ import { blocksFrom, inParallel, ofChunk, type ReadBlock, type UploadRound } fro
 /** A value that nobody supplies must not hold up the log. The next entry asks again. */
 export function uploadNamed(named: readonly NamedValue[], agreed: MachineValues, round: UploadRound): Promise<void> {
   const wanted = named.filter(({ value, isAtRisk }) => isAtRisk && agreed.stateOf(value) !== 'used');
-  return inParallel(wanted, (one) => round.upload(one.value.hash, blocksOf(one)));
+  return inParallel(wanted, (one) => round.upload(one.value.hash, blocksOfNamed(one)));
 }
 
-function blocksOf({ value, fetch }: NamedValue): ReadBlock {
+export function blocksOfNamed({ value, fetch }: NamedValue): ReadBlock {
   if (value.bytes > maxValueBytes) return blocksFrom(fetch, ofChunk);
   // A short value is not a tree, so its first byte is not a level.
   return async (hash) => {

@@ -1,6 +1,9 @@
 /** Reads one group's part of an archive. */
+
+import type { QuorateError } from '../../../base/errors.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import type { ObjectInfo, ObjectStore } from '../../../storage/objects/object-store.ts';
+import { keyName } from '../../../storage/objects/part-key.ts';
 import type { Ancestor, ArchiveStores } from './archive.ts';
 import {
   type ArchivedSnapshot,
@@ -91,13 +94,18 @@ export class ArchivePart {
   /** Returns the newest sound snapshot among those that fit. */
   async base(fits: (name: SnapshotName) => boolean = () => true): Promise<Base | undefined> {
     for await (const name of this.snapshots()) {
-      if (!fits(name)) continue;
-      const { value: entry } = await this.entries(name.number).next();
-      if (entry?.snapshot[0]?.hash !== name.hash) continue;
-      const snapshot = await this.snapshotOf(entry);
-      if (snapshot !== undefined) return { entry, snapshot };
+      const base = fits(name) ? await this.baseNamed(name) : undefined;
+      if (base !== undefined) return base;
     }
     return undefined;
+  }
+
+  /** Returns undefined unless the snapshot and its entry are sound. */
+  async baseNamed({ number, hash }: SnapshotName): Promise<Base | undefined> {
+    const { value: entry } = await this.entries(number).next();
+    if (entry?.snapshot[0]?.hash !== hash) return undefined;
+    const snapshot = await this.snapshotOf(entry);
+    return snapshot && { entry, snapshot };
   }
 
   /** Returns undefined if the entry names no snapshot, or that is missing or damaged. */
@@ -116,8 +124,10 @@ export class ArchivePart {
     try {
       return await this.store.get(key, signal);
     } catch (error) {
-      if (isDamagedArchive(error)) return new Uint8Array(0);
-      throw error;
+      if (!isDamagedArchive(error)) throw error;
+      // A damaged data key fails every read, also of an absent object, so the log would seem to have no end.
+      if ((error as QuorateError).data['key'] === keyName && (await this.store.stat(keyName, signal))) throw error;
+      return new Uint8Array(0);
     }
   }
 }

@@ -60,7 +60,7 @@ export const canFollow = (log: LogView, backlog: Backlog): boolean => log.isSoun
 
 /** `time` is agreed time. */
 export function isSnapshotDue({ generation, number }: LogView, time: number, keepMs: number): boolean {
-  if (generation === undefined || generation.borrows || generation.isDamaged) return true;
+  if (generation === undefined || generation.borrows || generation.lacks !== undefined) return true;
   if (generation.logBytes > Math.max(generationBytes, generation.rowBytes)) return true;
   return number - generation.number >= generationEntries || time - generation.writtenAt >= snapshotIntervalMs(keepMs);
 }
@@ -152,7 +152,7 @@ export class ArchiveWriter {
     return {
       store: part.store,
       number: log.number + 1,
-      has: (hash) => log.blocks.has(hash) || added.has(hash),
+      has: (hash) => log.reuse(hash) || added.has(hash),
       signal,
     };
   }

@@ -29,8 +29,8 @@ const probeValues = 16_384;
 const stallMs = 4_000;
 /** Background work leaves the store alone for this long after it has failed, in milliseconds. */
 const restMs = 1_000;
-/** One cold value is looked for in the store this often, in milliseconds. */
-const auditMs = 60_000;
+/** Each validator reads one cold value back this often, in milliseconds, and rests longer after more than these bytes. */
+const [auditMs, auditBytes] = [60_000, 256 << 10];
 
 /** `unknown`: the archive does not have the value. `unavailable`: the store fails. `stranded`: the option is gone. */
 export type Woken = 'whole' | 'unknown' | 'unavailable' | 'stranded';
@@ -285,7 +285,7 @@ export class ColdValues {
   async #audit(): Promise<never> {
     const { archive, marks, clock, signal } = this.#parts;
     for (let value: ValueReference | undefined; ; ) {
-      await pause(clock, auditMs, signal);
+      await pause(clock, auditMs * Math.max(1, (value?.bytes ?? 0) / auditBytes), signal);
       value = marks.after(value, 1)[0] ?? marks.after(undefined, 1)[0];
       if (value === undefined || archive.has(value) !== true) continue;
       const isThere = await archive.confirm(value, signal).catch(ignoring('ARCHIVE_UNAVAILABLE'));

@@ -11,7 +11,7 @@ export interface ValueArchive {
   has(value: ValueReference): boolean | undefined;
   /** Returns true while a released value must stay on the disk, because it has yet to be archived. */
   awaits(value: ValueReference): boolean;
-  /** Asks the store whether all of a value is there, before it leaves the disk. Rejects with `ARCHIVE_UNAVAILABLE`. */
+  /** Reads and checks all of a value in the store, before it leaves the disk. Rejects with `ARCHIVE_UNAVAILABLE`. */
   confirm(value: ValueReference, signal: AbortSignal): Promise<boolean>;
   /**
    * Returns a reader for one value. Ask it for each list before the chunks below that list: data is found only through
