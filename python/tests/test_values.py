@@ -82,7 +82,9 @@ def test_refusals_say_where_and_why():
         (cycle, "contains itself"),
         (10**10_000, "digits"),
         (chr(0xD83D) + chr(0xDE00), "two surrogates"),
-        ({"quorate.note": 1}, "reserved"),
+        ({"quorate.note": {"floats": ["a"]}}, "reserved"),
+        ({"quorate.note": {"type": "set"}, "quorate.value": []}, "reserved"),
+        ({"quorate.note": 1, "a": 1.0}, "reserved"),
     ]:
         with pytest.raises(QuorateError, match=said) as raised:
             dumps(value)

@@ -5,7 +5,7 @@
  */
 import * as v from 'valibot';
 import { collide } from '../base/encoding/map-keys.ts';
-import { noted, notedField, noteField, noteOf } from '../base/encoding/notes.ts';
+import { noted, notedField, noteField, noteOf, subjectOf } from '../base/encoding/notes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import { maxDepth, type Value } from '../base/value.ts';
@@ -99,6 +99,11 @@ function tagOf(fields: Fields): string | undefined {
   return only;
 }
 
+/** Clients take every object with both fields of a note for the value in it. */
+const needsEscape = (fields: Fields): boolean =>
+  tagOf(fields) !== undefined ||
+  (noteField in fields && notedField in fields && subjectOf(fields as Record<string, Value>) === undefined);
+
 /**
  * Returns what `JSON.stringify` can write without loss. Fields that are undefined are left out by it. Parts that need
  * no tag are not copied, because a value may fill much of the heap.
@@ -131,7 +136,7 @@ function withNoteShown(value: object, { type, time, floats }: Fields): unknown {
     return { $map: $map.map((pair, at) => pair.map((part, side) => shown(part, 2 * at + side))) };
   const all = (fields: Fields): Fields =>
     Object.fromEntries(Object.entries(fields).map(([name, part]) => [name, shown(part, name)]));
-  return tagOf(value as Fields) === undefined ? all(json as Fields) : { $object: all($object) };
+  return needsEscape(value as Fields) ? { $object: all($object) } : all(json as Fields);
 }
 
 function taggedObject(value: object): unknown {
@@ -152,7 +157,7 @@ function taggedObject(value: object): unknown {
     if (fields === value) fields = { ...value };
     fields[name] = written;
   }
-  return tagOf(fields) === undefined ? fields : { $object: fields };
+  return needsEscape(value as Fields) ? { $object: fields } : fields;
 }
 
 export const writeValue = (value: unknown, indent?: number): string =>
@@ -196,7 +201,7 @@ function untaggedAt(json: unknown, depth: number): unknown {
   }
   if (tag === undefined) {
     const fields = changeFields(json as Fields, inner);
-    return noteField in fields ? noted(fields as Record<string, Value>) : fields;
+    return (noteField in fields && noted(fields as Record<string, Value>)) || fields;
   }
   const value = tags[tag]?.read((json as Fields)[tag], inner);
   if (value !== undefined) return value;

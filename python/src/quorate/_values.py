@@ -186,6 +186,30 @@ def _noted(plain: Any, kind: str | None, floats: list[Any]) -> Any:
     return {_VALUE: plain, _NOTE: note} if note else plain
 
 
+def _is_list_of(kinds: Container[type], items: Any) -> bool:
+    return type(items) is list and bool(items) and all(type(item) in kinds for item in items)
+
+
+def _has_note(fields: dict[str, Any]) -> bool:
+    """Tell the note of a dict from the application's own field of that name."""
+    note = fields.get(_NOTE)
+    return type(note) is dict and len(note) == 1 and _is_list_of([str], note.get("floats"))
+
+
+def _is_wrapper(fields: dict[str, Any]) -> bool:
+    """Tell whether the fields are a list, a map or a time, and a note that fits it."""
+    plain, note = fields.get(_VALUE), fields.get(_NOTE)
+    if len(fields) != 2 or type(note) is not dict or not note:
+        return False
+    tags = list(plain) if type(plain) is dict else []
+    fits = {
+        "time": tags == ["$date"] and type(note.get("time")) is str,
+        "type": type(plain) is list and note.get("type") in list(_COLLECTIONS),
+        "floats": (type(plain) is list or tags == ["$map"]) and _is_list_of([int, float], note.get("floats")),
+    }
+    return all(map(fits.get, note))
+
+
 def _lower_dict(value: dict[Any, Any], depth: int, exact: bool) -> Any:
     fields, floats = {}, []
     for name in value:
@@ -200,7 +224,8 @@ def _lower_dict(value: dict[Any, Any], depth: int, exact: bool) -> Any:
             if type(part) is float and part.is_integer():
                 floats.append(name)
         fields[name] = part
-    if _NOTE in fields or _VALUE in fields or _EXACT in fields or _ORDER in fields:
+    is_ambiguous = (_NOTE in fields or _VALUE in fields) and (floats or _has_note(fields) or _is_wrapper(fields))
+    if is_ambiguous or _EXACT in fields or _ORDER in fields:
         raise Refusal("has a key that begins with 'quorate.', which is reserved. Rename it")
     if floats:
         fields[_NOTE] = {"floats": sorted(floats)}
@@ -331,7 +356,7 @@ def _raise(part: Any) -> Any:
             [(name, content)] = part.items()
             if name in _TAGS:
                 return _TAGS[name](content)
-        if _NOTE in part and _VALUE in part:
+        if _NOTE in part and _is_wrapper(part):
             return _restored(_raise(part[_VALUE]), part[_NOTE])
     except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError):
         # Raising would fail the whole frame, whose request is not known yet.
@@ -343,7 +368,7 @@ def _raise_fields(fields: dict[str, Any]) -> dict[str, Any]:
     if type(order := fields.get(_ORDER)) is list:
         fields = {name: None for name in order if type(name) is str and name in fields} | fields
         del fields[_ORDER]
-    return {name: _raise(part) for name, part in fields.items() if name != _NOTE}
+    return {name: _raise(part) for name, part in fields.items() if name != _NOTE or not _has_note(fields)}
 
 
 def _raise_map(pairs: list[Any]) -> dict[Any, Any]:

@@ -34,7 +34,7 @@ export interface Raise {
   error(thrown: Value): Value;
   /** Gets a record that has `gettersField`. */
   instance(record: Fields): Value;
-  /** Gets a record that has `noteField`. */
+  /** Gets a record that has `noteField`. Returns undefined if that is no note. */
   noted?(record: Fields): Value;
 }
 

@@ -22,9 +22,32 @@ export const withNote = <T>(value: T, note: Value): T =>
 export const needsWrapper = (value: unknown): boolean =>
   Array.isArray(value) || value instanceof Date || value instanceof Map;
 
-/** Returns the value that a record with `noteField` stands for. */
+const isListOf = (type: string, list: unknown): boolean =>
+  Array.isArray(list) && list.length > 0 && list.every((item) => typeof item === type);
+
+/** Reports whether `note` says something, and only what a note can say about `value`. */
+function fits(note: unknown, value: unknown): boolean {
+  if (typeof note !== 'object' || note === null || Object.getPrototypeOf(note) !== Object.prototype) return false;
+  const isKnown = ([name, said]: [string, unknown]): boolean => {
+    if (value instanceof Date) return name === 'time' && typeof said === 'string';
+    if (name === 'type') return Array.isArray(value) && (said === 'set' || said === 'frozenset' || said === 'tuple');
+    return name === 'floats' && isListOf(needsWrapper(value) ? 'number' : 'string', said);
+  };
+  const parts = Object.entries(note);
+  return parts.length > 0 && parts.every(isKnown);
+}
+
+/** Returns the value that a record's `noteField` is about. Undefined if that field is the application's own data. */
+export function subjectOf(fields: Fields): Value {
+  const { [noteField]: note, [notedField]: inner } = fields;
+  if (needsWrapper(inner) && Object.keys(fields).length === 2 && fits(note, inner)) return inner;
+  return fits(note, fields) ? fields : undefined;
+}
+
+/** Returns the value that a record with a note stands for. Undefined if it has no note. */
 export function noted(fields: Fields): Value {
-  const note = fields[noteField];
+  const [subject, note] = [subjectOf(fields), fields[noteField]];
+  if (subject === undefined) return undefined;
   delete fields[noteField];
-  return withNote(needsWrapper(fields[notedField]) ? fields[notedField] : fields, note);
+  return withNote(subject, note);
 }

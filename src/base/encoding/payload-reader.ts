@@ -373,7 +373,8 @@ export class PayloadReader {
     }
     const keys = Object.keys(record);
     if (keys.length !== index) throw new MalformedFrame('A field comes twice.');
-    if (this.#raise?.noted && keys.includes(noteField)) return this.#raise.noted(record);
+    const noted = this.#raise?.noted && keys.includes(noteField) && this.#raise.noted(record);
+    if (noted) return noted;
     return this.#raise !== undefined && keys.includes(gettersField) ? this.#raise.instance(record) : record;
   }
 

@@ -320,7 +320,10 @@ export class PayloadWriter {
       this.#object(value, depth + 1);
       this.#string(noteField);
       this.#item(noteOf(value), depth);
-    } else this.#object({ ...value, [noteField]: noteOf(value) }, depth);
+    } else {
+      // The application's own field of that name matters more than the note.
+      this.#object(noteField in value ? value : { ...value, [noteField]: noteOf(value) }, depth);
+    }
   }
 
   #object(value: object, depth: number): void {
