@@ -61,7 +61,8 @@ export async function assembleOnSite<Custom>(
   if (!hasSite) return assembleCluster(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const isGuest = (await untilAborted(local, options.signal)).includes(false);
-  const site = await openUsableSite(state, options, { isGuest, mayDecide: !isTold });
+  const isAlone = options.bootstrap.length + options.libp2p.peerDiscovery.length === 0;
+  const site = await openUsableSite(state, options, { isGuest, isAlone, mayDecide: !isTold });
   // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
   if (site === undefined) return assembleCluster(assembly, keys);
   // Closed last, so that other nodes can find this one until it has stopped.
@@ -142,7 +143,7 @@ function standBy<Custom>(
 async function openUsableSite<Custom>(
   state: string,
   { mesh, mode, zone, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
-  role: Pick<SiteOptions, 'isGuest' | 'mayDecide'>,
+  role: Pick<SiteOptions, 'isGuest' | 'isAlone' | 'mayDecide'>,
 ): Promise<Site | undefined> {
   const machines = coordination.machines.map(({ name }) => name);
   const options = { ...role, mesh, zone: mode === 'hybrid' ? zone : undefined, dataDir, machines, signal, logger };

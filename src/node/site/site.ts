@@ -13,6 +13,7 @@
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the validator's directory back.
+ * - `members/`, `apart/`: which directories share this validator, and the same layout for others (`site-sets.ts`).
  * - `joined/`: the same layout (`migrate/joined-folder.ts`).
  * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
  * other nodes of the mesh.
@@ -33,6 +34,8 @@ import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
 import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from './site-root.ts';
+import { chooseSet, enrol, type Newcomer, setsOf } from './site-sets.ts';
+import { tellWhereabouts } from './whereabouts.ts';
 
 const lockRetryMs = 20;
 /** A start takes less time than this, even on a busy machine, unless its process is suspended. */
@@ -76,10 +79,12 @@ export interface SiteOptions extends SiteNames {
   readonly isGuest: boolean;
   /** Whether this node may run the validator of this machine: its options name no validators. */
   readonly mayDecide: boolean;
+  /** Whether this node has no bootstrap list and no peer discovery. */
+  readonly isAlone: boolean;
   /** Names of the state machines that this process defines. */
   readonly machines: readonly string[];
   readonly signal: AbortSignal | undefined;
-  readonly logger: Pick<Logger, 'warn'>;
+  readonly logger: Pick<Logger, 'info' | 'warn'>;
 }
 
 /** Reports whether the site holds the identity of a node. Throws `DATA_DIR_UNUSABLE` if that cannot be read. */
@@ -91,7 +96,7 @@ export async function holdsIdentity(state: string, names: SiteNames): Promise<bo
 /** Throws `DATA_DIR_UNUSABLE` and `DATA_DIR_LOCKED`, and rejects with the reason of the signal. */
 export async function openSite(
   state: string,
-  { mesh, zone, dataDir, isGuest, mayDecide, machines, signal, logger }: SiteOptions,
+  { mesh, zone, dataDir, isGuest, isAlone, mayDecide, machines, signal, logger }: SiteOptions,
 ): Promise<Site> {
   const { whole, home } = await homeOf(state, { mesh, zone }, { creates: true });
   const starting = await lockWhenFree(join(home, 'starting'), signal, (holder) =>
@@ -102,13 +107,14 @@ export async function openSite(
   let lock: DataDirLock | undefined;
   try {
     const given = dataDir === undefined ? undefined : resolve(dataDir);
-    const root = await chooseRoot(home, given, { nodesIn, validatorDirIn, groupIdIn });
-    const running = join(root, 'running');
-    await mkdir(running, { recursive: true, mode: 0o700 });
-    const neighbours = await neighboursIn(running, { tidies: true });
     // A guest that names its validators may be of another mesh than the local nodes.
     const isApart = isGuest && !mayDecide;
     const beside = isApart ? [] : await neighboursBeside(whole, home);
+    const mayFound = mayDecide && isAlone && beside.length === 0;
+    const { first, root, otherDir } = await placeOf(home, { state, dataDir: given, mayFound });
+    const running = join(root, 'running');
+    await mkdir(running, { recursive: true, mode: 0o700 });
+    const neighbours = await neighboursIn(running, { tidies: true });
     if (mayDecide && given !== undefined) await adoptRecovery(root, given);
     let validatorDir = await readValidatorDir(root);
     const needed = join(root, 'machines');
@@ -122,11 +128,14 @@ export async function openSite(
         ? await takeDirectory(root, validatorDir, mayValidate, signal)
         : await takeBack(root, given, validatorDir, signal);
     lock = own.lock;
+    await enrol(root, given, validatorDir === undefined);
     if (validatorDir === undefined && mayDecide && neighbours.length === 0) {
       await rm(needed, { force: true });
       await replaceWhole(join(root, 'seat'), own.path);
       validatorDir = own.path;
     }
+    const isOwnerRunning = neighbours.length > 0 && !(await isLocked(join(root, keptName)));
+    if (mayDecide) tellWhereabouts({ mesh, dataDir: given, validatorDir, isOwnerRunning, otherDir }, logger);
     const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
     return {
       dataDir: own.path,
@@ -134,7 +143,7 @@ export async function openSite(
       beside: beside.map(({ address }) => address),
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
       validatorDir,
-      hasGuest: neighbours.some((one) => one.isGuest || root !== home),
+      hasGuest: neighbours.some((one) => one.isGuest || first !== home),
       isLast: async () => (await neighboursIn(running, { except: own.path })).length === 0,
       keep: () => lockDataDir(join(root, keptName)),
       isWanted: () => isLocked(join(root, wantedName)),
@@ -159,6 +168,26 @@ export async function openSite(
     await starting.release();
     throw error;
   }
+}
+
+/** Returns the roots of the first set and of this node's, and the data of another set that the user may have meant. */
+async function placeOf(
+  home: string,
+  node: Omit<Newcomer, 'running'>,
+): Promise<{ readonly first: string; readonly root: string; readonly otherDir: string | undefined }> {
+  const first = await chooseRoot(home, node.dataDir, { nodesIn, validatorDirIn, groupIdIn });
+  const running = await runningSets(first);
+  const root = await chooseSet(first, { ...node, running });
+  const hasParted = root !== first && (await validatorDirIn(root)) === undefined;
+  const other = hasParted ? first : running.find((one) => one !== root);
+  const otherDir = other && (await validatorDirIn(other));
+  return { first, root, otherDir: otherDir && (await hasIdentity(otherDir)) ? otherDir : undefined };
+}
+
+async function runningSets(first: string): Promise<string[]> {
+  const found: string[] = [];
+  for (const root of await setsOf(first)) if ((await neighboursIn(join(root, 'running'))).length > 0) found.push(root);
+  return found;
 }
 
 /** A few neighbours are enough to join; membership then supplies the others. */
@@ -309,8 +338,11 @@ async function adoptRecovery(root: string, dataDir: string): Promise<void> {
 async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]> {
   const parts = [whole, ...(await zonesIn(whole))].filter((part) => part !== own);
   const found: Neighbour[] = [];
-  for (const root of parts.flatMap((part) => [part, joinedIn(part)])) {
-    if (found.length < maxNeighbours) found.push(...(await neighboursIn(join(root, 'running'))));
+  for (const first of parts.flatMap((part) => [part, joinedIn(part)])) {
+    if (found.length >= maxNeighbours) break;
+    // A node that dialled two sets would connect them.
+    const [root] = await runningSets(first);
+    if (root !== undefined) found.push(...(await neighboursIn(join(root, 'running'))));
   }
   return found;
 }

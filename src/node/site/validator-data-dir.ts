@@ -4,6 +4,7 @@ import { stateDirectory } from '../../storage/state-directory.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import { homeOf } from './site-home.ts';
 import { groupIdIn, groupIn, validatorDirIn } from './site-root.ts';
+import { setsOf } from './site-sets.ts';
 
 /**
  * Returns the directory to back up for the mesh of the node in `dataDir`: that one if it has a validator's log, or else
@@ -17,7 +18,7 @@ export async function validatorDataDir(dataDir: string): Promise<string | undefi
   if (await validates(dataDir)) return dataDir;
   const [mesh = '', zone] = group.name.split('/');
   const state = stateDirectory(undefined);
-  const homes = state === undefined ? [] : [(await homeOf(state, { mesh, zone })).home];
+  const homes = state === undefined ? [] : await setsOf((await homeOf(state, { mesh, zone })).home);
   for (const root of [dirname(dataDir), ...homes]) {
     const shared = await validatorDirIn(root);
     if (shared !== undefined && (await validates(shared))) return shared;

@@ -29,12 +29,13 @@ async function start(
   isGuest = false,
   zone?: string,
 ): Promise<Site> {
-  const logger = { warn: (text: string) => expect.unreachable(text) };
+  const logger = { info: () => {}, warn: (text: string) => expect(text).toMatch(/^The data of mesh/) };
   const site = await openSite(state, {
     mesh,
     zone,
     dataDir,
     isGuest,
+    isAlone: !isGuest,
     mayDecide: true,
     machines,
     signal: undefined,
