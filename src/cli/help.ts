@@ -26,6 +26,8 @@ export const topics = {
     list([
       '`QUORATE_STATE_DIR`: Where the nodes of this user find each other, and keep their data unless they have a `dataDir`. The default is `quorate` in `$XDG_STATE_HOME`, `~/.local/state` or `%LOCALAPPDATA%`. If it is empty, nodes do not find each other, and store nothing without a `dataDir`.',
       '`QUORATE_ARCHIVE`: The bucket (`s3://bucket/prefix`) or folder for continuous backups.',
+      '`QUORATE_S3_PATH_STYLE`: `true` puts the bucket in the path, and `false` in the host name. The default is `true` if `AWS_ENDPOINT_URL` is set.',
+      '`QUORATE_S3_PROVIDER`: `s3`, `gcs` or `tigris`, if the host in `AWS_ENDPOINT_URL` does not tell.',
       '`QUORATE_ENCRYPTION_KEY`: The key that encrypts the data directory and the archive. To change the key, give the new one, a comma, and the old one. An empty value is an error.',
       '`QUORATE_ENCRYPTION_KEY_FILE`: A file with these keys, one on each line. Lines that start with `#` are skipped. Set only one of the two variables.',
       '`QUORATE_RUNTIME_DIR`: The directory of the control sockets, through which commands and Python reach the nodes of this user. The default is `$XDG_RUNTIME_DIR/quorate`, `/run/user/UID/quorate` or `/tmp/quorate-UID`. `TMPDIR` is used only if none of these works. A node moves its socket when a login or logout changes the default. Windows uses named pipes, found through `%LOCALAPPDATA%\\quorate-run`.',

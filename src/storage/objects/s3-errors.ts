@@ -12,9 +12,11 @@ const nameOf = (error: unknown): string =>
 export const isMissing = (error: unknown): boolean => nameOf(error) === 'NoSuchKey';
 export const isConditionFalse = (error: unknown): boolean => statusOf(error) === 412;
 export const isUnsupported = (error: unknown): boolean =>
-  statusOf(error) === 501 || /^(NotImplemented|InvalidArgument|InvalidRequest)$/.test(nameOf(error));
+  statusOf(error) === 501 ||
+  /^(NotImplemented|InvalidArgument|InvalidRequest|BadRequest)$|NotSupported|Unsupported/.test(nameOf(error));
 
 const credentials = 'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or the role of this machine';
+const settings = 'AWS_ENDPOINT_URL, AWS_REGION and QUORATE_S3_PATH_STYLE';
 const connection = 'Check the network, AWS_ENDPOINT_URL, and that the server runs';
 export const silent: Why = { reason: 'unreachable', text: `the server does not answer in time. ${connection}` };
 
@@ -22,6 +24,7 @@ export const silent: Why = { reason: 'unreachable', text: `the server does not a
 const known: readonly (readonly [RegExp, Why['reason'], cause: string, step: string])[] = [
   [/ProviderError/, 'denied', 'no credentials could be loaded', `Set ${credentials}`],
   [/NoSuchBucket|InvalidBucketName/, 'no-bucket', 'there is no such bucket', 'Create it, or correct the URL'],
+  [/PathStyle|VirtualHost/, 'refused', 'the bucket must be in the host name', 'Set QUORATE_S3_PATH_STYLE=false'],
   [/TimeTooSkewed/, 'denied', "this machine's clock differs from the server's", 'Set both by NTP'],
   [/AccessKeyId|Signature|Token/, 'denied', 'the server refuses the credentials', `Check ${credentials}`],
   [/^30|HeaderMalformed|Region|Location/, 'refused', 'the bucket is in another region', 'Set AWS_REGION'],
@@ -40,7 +43,7 @@ const known: readonly (readonly [RegExp, Why['reason'], cause: string, step: str
 
 export function whyOf(error: unknown): Why {
   const said = [statusOf(error), codeOf(error) ?? nameOf(error)].join(' ').trim();
-  const [, reason = 'refused', cause = 'the request failed', step = 'Check AWS_ENDPOINT_URL and AWS_REGION'] =
+  const [, reason = 'refused', cause = 'the request failed', step = `Check ${settings}`] =
     known.find(([pattern]) => pattern.test(said)) ?? [];
   return { reason, text: `${cause} (${said}). ${step}` };
 }

@@ -1,6 +1,5 @@
 /** Objects in a bucket. The SDK finds the credentials, corrects for a wrong clock, and retries after 5xx and 429. */
 import { getFips, hash, randomInt } from 'node:crypto';
-import { Agent } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   type _Object,
@@ -8,12 +7,14 @@ import {
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
-  S3Client,
+  type S3Client,
 } from '@aws-sdk/client-s3';
 import { ignoring, isOneOf } from '../../base/catching.ts';
-import { messageOf, QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { bounded } from './bounded.ts';
 import type { ObjectInfo, ObjectStore } from './object-store.ts';
+import { clientOf, type Server, serverIn } from './s3-client.ts';
+import { type Condition, Conditions, type Header } from './s3-conditions.ts';
 import { isConditionFalse, isMissing, isUnsupported, silent, statusOf, whyOf } from './s3-errors.ts';
 import { checkKey, isName, unavailable } from './unavailable.ts';
 
@@ -21,18 +22,26 @@ const largestPut = 5e9;
 /** Enough for the largest object at 10 Mbit/s, and less than the grace of `PartStore`. */
 const longestCallMs = 480_000;
 const attempts = 4;
-/** An object that stays, on which conditions are tried. Listings leave it out. */
-const probeKey = '.probe';
-const falseConditions = { 'If-None-Match': { IfNoneMatch: '*' }, 'If-Match': { IfMatch: `"${'0'.repeat(32)}"` } };
-type Header = keyof typeof falseConditions;
-type Condition = { readonly IfNoneMatch?: string; readonly IfMatch?: string };
+/** R2 and Google Cloud Storage take one write for a key in this time, and answer further ones with 429. */
+const writeIntervalMs = 1_000;
+
+interface Found extends _Object {
+  readonly content: Uint8Array;
+  /** What If-Match takes for this version. */
+  readonly tag: string;
+}
+
+/** Some servers leave the quotes out in listings. */
+const versionOf = (etag: string): string => `"${etag.replace(/^W\/|"/g, '')}"`;
 
 export class S3Store implements ObjectStore {
   readonly location: string;
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #client: S3Client;
-  readonly #honoured = new Set<Header>();
+  readonly #server: Server = serverIn(process.env);
+  readonly #hasGenerations = this.#server.provider === 'gcs';
+  readonly #conditions: Conditions;
   #deletesByVersion = true;
 
   /** `prefix` ends with `/`, or is empty. A connection is given up when it has been silent for `silenceMs`. */
@@ -44,20 +53,21 @@ export class S3Store implements ObjectStore {
     this.location = `s3://${bucket}/${prefix}`.slice(0, -1);
     this.#bucket = bucket;
     this.#prefix = prefix;
-    this.#client = clientOf(silenceMs);
+    this.#client = clientOf(this.#server, silenceMs);
+    this.#conditions = new Conditions({
+      wrongTag: this.#hasGenerations ? '1' : versionOf('0'.repeat(32)),
+      tagOf: (key, signal) => retried(signal, async () => (await this.#head(key, signal))?.tag),
+      write: (key, condition, signal) => retried(signal, () => this.#put(key, Uint8Array.of(10), condition, signal)),
+    });
   }
 
   get(key: string, signal?: AbortSignal): Promise<Uint8Array | undefined> {
     return this.#call('read', key, signal, async (ended) => (await this.#get(key, undefined, ended))?.content);
   }
 
-  /** It reads one byte, because the answer to HEAD is the same for a missing key and a missing bucket. */
   stat(key: string, signal?: AbortSignal): Promise<ObjectInfo | undefined> {
     return this.#call('read', key, signal, async (ended) => {
-      const found = await this.#get(key, 'bytes=0-0', ended).catch((error: unknown) => {
-        if (statusOf(error) !== 416) throw error;
-        return this.#get(key, undefined, ended); // It is empty.
-      });
+      const found = await this.#head(key, ended);
       return found && this.#info(key, found);
     });
   }
@@ -66,30 +76,30 @@ export class S3Store implements ObjectStore {
     await this.#call('write', key, signal, (ended) => this.#put(key, bytes, {}, ended));
   }
 
-  create(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
-    return this.#call('write', key, signal, async (ended) => {
-      await this.#require('If-None-Match', key, ended);
-      return this.#put(key, bytes, { IfNoneMatch: '*' }, ended);
-    });
+  async create(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
+    await this.#require('If-None-Match', key, signal);
+    return this.#call('write', key, signal, (ended) => this.#put(key, bytes, { IfNoneMatch: '*' }, ended));
   }
 
-  replace({ key, version }: ObjectInfo, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
-    return this.#call('write', key, signal, async (ended) => {
-      await this.#require('If-Match', key, ended);
-      return this.#put(key, bytes, { IfMatch: version }, ended);
-    });
+  async replace(object: ObjectInfo, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
+    const { key, version } = object;
+    await this.#require('If-Match', key, signal);
+    const tag = this.#hasGenerations ? await this.#tagIfStill(object, signal) : version;
+    if (tag === undefined) return false;
+    return this.#call('write', key, signal, (ended) => this.#put(key, bytes, { IfMatch: tag }, ended));
   }
 
-  async delete({ key, version }: ObjectInfo, signal?: AbortSignal): Promise<void> {
+  async delete(object: ObjectInfo, signal?: AbortSignal): Promise<void> {
+    const { key } = object;
     // Many servers ignore If-Match here, or refuse it.
-    if ((await this.stat(key, signal))?.version !== version) return;
+    const tag = await this.#tagIfStill(object, signal);
+    if (tag === undefined) return;
     await this.#call('delete', key, signal, async (abortSignal) => {
       const send = (condition: Condition): Promise<unknown> =>
         this.#client
           .send(new DeleteObjectCommand({ ...this.#address(key), ...condition }), { abortSignal })
           .catch(ignoring(isConditionFalse, isMissing));
-      if (this.#deletesByVersion && (await send({ IfMatch: version }).then(() => true, ignoring(isUnsupported))))
-        return;
+      if (this.#deletesByVersion && (await send({ IfMatch: tag }).then(() => true, ignoring(isUnsupported)))) return;
       await send({});
       this.#deletesByVersion = false;
     });
@@ -113,6 +123,7 @@ export class S3Store implements ObjectStore {
   }
 
   close(): void {
+    this.#conditions.abort();
     this.#client.destroy();
   }
 
@@ -122,8 +133,7 @@ export class S3Store implements ObjectStore {
 
   #info(key: string, { ETag, LastModified, Size = 0 }: _Object): ObjectInfo {
     if (ETag === undefined || LastModified === undefined) throw this.#notS3('read', key);
-    // Some servers leave the quotes out in listings.
-    return { key, bytes: Size, modifiedAt: LastModified.getTime(), version: `"${ETag.replace(/^W\/|"/g, '')}"` };
+    return { key, bytes: Size, modifiedAt: LastModified.getTime(), version: versionOf(ETag) };
   }
 
   #notS3(verb: string, key: string): Error {
@@ -131,21 +141,31 @@ export class S3Store implements ObjectStore {
     return unavailable(verb, this.location, key, { reason: 'unsupported', text });
   }
 
-  async #get(
-    key: string,
-    range: string | undefined,
-    abortSignal: AbortSignal,
-  ): Promise<(_Object & { content: Uint8Array }) | undefined> {
+  async #tagIfStill({ key, version }: ObjectInfo, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const found = await this.#call('read', key, signal, (ended) => this.#head(key, ended));
+    return found && this.#info(key, found).version === version ? found.tag : undefined;
+  }
+
+  /** It reads one byte, because the answer to HEAD is the same for a missing key and a missing bucket. */
+  #head(key: string, signal: AbortSignal): Promise<Found | undefined> {
+    return this.#get(key, 'bytes=0-0', signal).catch((error: unknown) => {
+      if (statusOf(error) !== 416) throw error;
+      return this.#get(key, undefined, signal); // It is empty.
+    });
+  }
+
+  async #get(key: string, range: string | undefined, abortSignal: AbortSignal): Promise<Found | undefined> {
     const command = new GetObjectCommand({ ...this.#address(key), Range: range });
     const answer = await this.#client.send(command, { abortSignal }).catch(ignoring(isMissing));
     if (answer === undefined) return undefined;
     const pieces: Uint8Array[] = [];
     for await (const piece of answer.Body as AsyncIterable<Uint8Array>) pieces.push(piece);
     const { buffer, byteOffset, length } = Buffer.concat(pieces);
-    const { ETag, LastModified, ContentRange } = answer;
-    if (ETag === undefined) throw this.#notS3('read', key);
+    const { ETag, LastModified, ContentRange, VersionId } = answer;
+    const tag = this.#hasGenerations ? VersionId : ETag && versionOf(ETag);
+    if (tag === undefined) throw this.#notS3('read', key);
     const content = new Uint8Array(buffer, byteOffset, length);
-    return { ETag, LastModified, Size: Number(ContentRange?.split('/')[1] ?? length), content };
+    return { ETag, LastModified, Size: Number(ContentRange?.split('/')[1] ?? length), content, tag };
   }
 
   /** Returns false if the condition does not hold. */
@@ -166,18 +186,22 @@ export class S3Store implements ObjectStore {
     return answer !== undefined;
   }
 
-  /** Throws unless the server refuses a write whose condition is false. The first try may only create the probe. */
-  async #require(header: Header, key: string, signal: AbortSignal): Promise<void> {
-    for (let tries = 0; tries < 2 && !this.#honoured.has(header); tries++) {
-      const writing = this.#put(probeKey, Uint8Array.of(10), falseConditions[header], signal);
-      if ((await writing.catch(ignoring(isUnsupported))) === false) this.#honoured.add(header);
-    }
-    if (this.#honoured.has(header)) return;
-    const text = `the server ignores or refuses ${header}, so validators could overwrite each other. Upgrade it, or use one that supports conditional writes`;
+  async #require(header: Header, key: string, signal: AbortSignal | undefined): Promise<void> {
+    if (await this.#once('write', key, signal, () => this.#conditions.isHonoured(header))) return;
+    const text = `the server ignores or refuses ${header}, so validators could overwrite each other. Upgrade it, or use one that supports conditional writes (docs/operations/stores.md)`;
     throw unavailable('write', this.location, key, { reason: 'unsupported', text });
   }
 
-  async #call<T>(
+  #call<T>(
+    verb: string,
+    key: string,
+    signal: AbortSignal | undefined,
+    work: (ended: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    return this.#once(verb, key, signal, (ended) => retried(ended, () => work(ended)));
+  }
+
+  async #once<T>(
     verb: string,
     key: string,
     signal: AbortSignal | undefined,
@@ -185,17 +209,24 @@ export class S3Store implements ObjectStore {
   ): Promise<T> {
     checkKey(verb, this.location, key);
     const late = (): Error => unavailable(verb, this.location, key, silent);
-    return bounded(longestCallMs, signal, late, async (ended) => {
-      for (let attempt = 1; ; attempt++) {
-        try {
-          return await work(ended);
-        } catch (error) {
-          if (isOneOf(error, 'ARCHIVE_UNAVAILABLE')) throw error;
-          if (attempt === attempts || !isLeftToUs(error)) throw unavailable(verb, this.location, key, whyOf(error));
-        }
-        await pause(randomInt(25 << attempt), undefined, { signal: ended });
-      }
-    });
+    return bounded(longestCallMs, signal, late, (ended) =>
+      work(ended).catch((error: unknown) => {
+        throw isOneOf(error, 'ARCHIVE_UNAVAILABLE') ? error : unavailable(verb, this.location, key, whyOf(error));
+      }),
+    );
+  }
+}
+
+async function retried<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work();
+    } catch (error) {
+      // All of the SDK's own attempts can fall into one interval.
+      const leastMs = statusOf(error) === 429 ? writeIntervalMs : 0;
+      if (attempt === attempts || !(leastMs > 0 || isLeftToUs(error))) throw error;
+      await pause(leastMs + randomInt(25 << attempt), undefined, { signal });
+    }
   }
 }
 
@@ -203,31 +234,3 @@ export class S3Store implements ObjectStore {
 const isLeftToUs = (error: unknown): boolean =>
   statusOf(error) === 409 ||
   (error instanceof Error && !('$metadata' in error) && whyOf(error).reason === 'unreachable');
-
-function clientOf(silenceMs: number): S3Client {
-  const { env } = process;
-  const named = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'];
-  const isUnset = (error: unknown): boolean => messageOf(error).includes('Region is missing');
-  let region: Promise<string | undefined> | undefined;
-  // Idle sockets of an agent do not keep the process alive.
-  const pool = { keepAlive: true, maxSockets: 128 };
-  return new S3Client({
-    async region() {
-      if (named) return named;
-      region ??= new S3Client().config.region().catch(ignoring(isUnset));
-      return (await region) ?? 'us-east-1';
-    },
-    followRegionRedirects: true,
-    // Other servers seldom have a host name for each bucket.
-    forcePathStyle: Boolean(env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL']),
-    // Some refuse the newer checksums. The archive checks what it reads by its own hashes.
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    requestHandler: {
-      connectionTimeout: silenceMs,
-      socketTimeout: silenceMs,
-      httpAgent: new Agent(pool),
-      httpsAgent: pool,
-    },
-  });
-}

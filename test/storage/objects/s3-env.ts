@@ -10,6 +10,8 @@ export const s3Env = (endpoint: string): Record<string, string> => ({
   AWS_ACCESS_KEY_ID: accessKey,
   AWS_SECRET_ACCESS_KEY: secretKey,
   AWS_SESSION_TOKEN: '',
+  QUORATE_S3_PROVIDER: '',
+  QUORATE_S3_PATH_STYLE: '',
   AWS_PROFILE: '',
   AWS_CONFIG_FILE: devNull,
   AWS_SHARED_CREDENTIALS_FILE: devNull,

@@ -26,11 +26,13 @@ const half =
     response.writeHead(200, { ...headers, 'content-length': 2 }).write('Q', () => isCut && response.destroy());
 const failure = (reason: string) => ({ code: 'ARCHIVE_UNAVAILABLE', data: { reason } });
 
-/** The last answer is repeated. */
+/** The last answer is repeated. The trial of If-Match runs beside the other requests, and is always refused. */
 async function serve(answers: readonly RequestListener[], silenceMs = 200_000) {
   const requests: IncomingMessage[] = [];
   const server = createServer((request, response) => {
-    const respond = answers[requests.push(request) - 1] ?? answers.at(-1);
+    const respond = request.url?.includes('.probe-match')
+      ? error(501, 'NotImplemented')
+      : (answers[requests.push(request) - 1] ?? answers.at(-1));
     request.resume().on('end', () => respond?.(request, response));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
