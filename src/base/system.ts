@@ -80,3 +80,12 @@ export const isFileName = (name: string, system: System = systemOf()): boolean =
 /** Returns whether a file's mode gives other users one of the rights in `rights`. Undefined if the mode says nothing. */
 export const isOpenToOthers = (mode: number, system: System = systemOf(), rights = 0o077): boolean | undefined =>
   system.hasModes ? (mode & rights) !== 0 : undefined;
+
+/**
+ * Returns whether a key file is too open to be used. Its group may read one that is read-only or another user's,
+ * because that is how Kubernetes and administrators hand a secret to a service.
+ */
+export function isKeyExposed({ mode, uid }: { readonly mode: number; readonly uid: number }): boolean | undefined {
+  const isHandedOver = (mode & 0o200) === 0 || uid !== process.getuid?.();
+  return isOpenToOthers(mode, systemOf(), isHandedOver ? 0o037 : 0o077);
+}

@@ -13,7 +13,7 @@ import { QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, realClock } from '../base/runtime/clock.ts';
-import { isOpenToOthers } from '../base/system.ts';
+import { isKeyExposed } from '../base/system.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } from './whole-file.ts';
 
@@ -74,8 +74,8 @@ async function readKey(file: string): Promise<Buffer | undefined> {
   const handle = await ifThere(open(file, 'r'));
   if (handle === undefined) return undefined;
   try {
-    const { mode, size } = await handle.stat();
-    if (isOpenToOthers(mode)) {
+    const { mode, uid, size } = await handle.stat();
+    if (isKeyExposed({ mode, uid })) {
       const text = `The key file ${file} can be read or written by other users (mode ${(mode & 0o777).toString(8)}). Run: chmod 600 ${file}. If others may have read it, delete it instead: the node then gets a new key and id.`;
       throw new QuorateError('KEY_INVALID', text, { file, mode: mode & 0o777 });
     }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { isKeyExposed } from '../../src/base/system.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../src/storage/key-file.ts';
 
 let dir: string;
@@ -34,6 +35,17 @@ describe('the key file', () => {
       code: 'KEY_INVALID',
       message: expect.stringContaining(`chmod 600 ${join(dir, 'node.key')}`),
     });
+  });
+
+  it('may be read by its group if it is read-only, or belongs to another user', async () => {
+    const { id } = await loadOrCreateIdentity(dir);
+    await chmod(join(dir, 'node.key'), 0o440);
+    expect((await loadOrCreateIdentity(dir)).id).toBe(id);
+    const own = (await stat(dir)).uid;
+    const accepted = (uid: number): number[] =>
+      [0o600, 0o440, 0o640, 0o460, 0o660, 0o444, 0o604].filter((mode) => !isKeyExposed({ mode, uid }));
+    expect(accepted(own)).toEqual([0o600, 0o440]);
+    expect(accepted(own + 1)).toEqual([0o600, 0o440, 0o640]);
   });
 
   it('is refused when it is damaged in any way, and never replaced', async () => {

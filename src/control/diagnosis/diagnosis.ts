@@ -12,7 +12,7 @@ import { asMultiaddr } from '../../base/addresses.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
-import { isOpenToOthers, type System, systemOf } from '../../base/system.ts';
+import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/system.ts';
 import { describeVersion, tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
@@ -117,6 +117,7 @@ function checkKey(file: string): Finding {
   const found = tryStat(file);
   if (found === undefined) return warn('key', `${file} does not exist`, 'The next start creates it.');
   if (!isOpenToOthers(found.mode)) return ok('key', `only its owner can read ${file}`);
+  if (!isKeyExposed(found)) return ok('key', `only its owner and its group can read ${file}`);
   return fail(
     'key',
     `other users can read ${file}, and use it to impersonate this node`,

@@ -2,10 +2,10 @@
  * Reads the mesh's pre-shared key from a file or the environment, and never prints it. It is not accepted as an
  * argument, because other users can see arguments and shells keep them in their history.
  */
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync, type Stats, statSync } from 'node:fs';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
-import { isOpenToOthers } from '../../base/system.ts';
+import { isKeyExposed } from '../../base/system.ts';
 
 export const networkKeyVariable = 'QUORATE_NETWORK_KEY';
 
@@ -17,15 +17,15 @@ export function readNetworkKey(file: string | undefined, env: NodeJS.ProcessEnv 
     return networkKeyIn(key, `the environment variable ${networkKeyVariable}`);
   }
   let text: string;
-  let mode: number;
+  let stats: Stats;
   try {
     text = decodeText(readFileSync(file), file);
-    mode = statSync(file).mode;
+    stats = statSync(file);
   } catch (cause) {
     const why = messageOf(cause).replace(/\.$/, '');
     throw new QuorateError('KEY_INVALID', `The network key file cannot be read: ${why}.`, { file }, { cause });
   }
-  if (isOpenToOthers(mode)) {
+  if (isKeyExposed(stats)) {
     throw new QuorateError(
       'KEY_INVALID',
       `Other users of this machine can read the network key file ${file}, and join with it. Run: chmod 600 ${file}`,
