@@ -38,7 +38,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 1000
         fsGroup: 1000
-        # Otherwise each mount makes the node's key group-readable, and the node refuses to start.
+        # Otherwise each mount makes the node's key group-writable, and the node refuses to start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
@@ -62,6 +62,9 @@ spec:
             - quorate-0.quorate:4700
             - quorate-1.quorate:4700
             - quorate-2.quorate:4700
+          # This secret holds QUORATE_ARCHIVE and the store's settings, if the mesh has an archive.
+          envFrom:
+            - secretRef: { name: quorate-archive, optional: true }
           env:
             - name: POD
               valueFrom:

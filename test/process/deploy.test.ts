@@ -1,5 +1,5 @@
 /** The files of `deploy` start nodes that meet, say that they are ready, and keep their identity: here without systemd, containers or Kubernetes around them. */
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -161,18 +161,89 @@ test('a node is not ready while its agents load, and can be stopped meanwhile', 
   await stop(node);
 });
 
-test('systemd starts a node with the file of settings that docs/operations/deploy.md shows', async () => {
-  const unit = read('deploy/quorate.service');
-  const settings =
-    /^```ini \/etc\/quorate\/node.env\n([\s\S]*?)^```$/m.exec(read('docs/operations/deploy.md'))?.[1] ?? '';
-  const variables = new Map(settings.split('\n').map((line) => line.split(/=(.*)/) as [string, string]));
-  const line = /^ExecStart=\/usr\/bin\/env quorate (.*)$/m.exec(unit)?.[1] ?? '';
-  // As systemd does it: `${NAME}` is one word, and `$NAME` as many as there are.
-  const words = line.replaceAll(/\$\{?(\w+)\}?/g, (_, name) => variables.get(name) ?? '').split(' ');
+test('the Job restores an encrypted archive for the first pod, which is ready alone, and hands the data on', async () => {
+  const objectsIn = (file: string) => parseAllDocuments(read(file)).map((document) => document.toJS());
+  const set = objectsIn('deploy/kubernetes.yaml').find(({ kind }) => kind === 'StatefulSet');
+  const [claim, job] = objectsIn('deploy/kubernetes-restore.yaml');
+  const [pod, task] = [set, job].map(({ spec }) => spec.template.spec);
+  const [[node], [restore], [volume]] = [pod.containers, task.containers, set.spec.volumeClaimTemplates];
+  const claimName = `${volume.metadata.name}-${set.metadata.name}-0`;
+  expect(claim).toMatchObject({
+    metadata: { name: claimName, labels: set.spec.selector.matchLabels },
+    spec: volume.spec,
+  });
+  expect(task.volumes).toContainEqual({ name: volume.metadata.name, persistentVolumeClaim: { claimName } });
+  expect([task.securityContext, restore.volumeMounts]).toEqual([pod.securityContext, node.volumeMounts]);
+  expect(node.envFrom).toMatchObject(restore.envFrom);
+
+  const env = { QUORATE_ARCHIVE: join(folder, 'archive'), QUORATE_ENCRYPTION_KEY: 'cd'.repeat(32) };
   const ports = new Ports();
-  const node = await start(ports, { name: '10.0.0.1', args: words });
+  const run = (n: number, words: readonly string[]): Promise<QuorateProcess> => {
+    const args = words.map((word) =>
+      word.replace('$(POD)', `quorate-${n}`).replace('$(QUORATE_ARCHIVE)', env.QUORATE_ARCHIVE),
+    );
+    return start(ports, { name: `quorate-${n}.quorate`, args, env });
+  };
+  const ready = async (n: number, ...flags: string[]): Promise<QuorateProcess> => {
+    const started = await run(n, [...node.args, ...flags]);
+    await idOf(started);
+    await isWell(ports, `quorate-${n}.quorate:9464`, '/readyz');
+    return started;
+  };
+  const lost = await ready(0, '--found', 'now');
+  expect(await (await run(0, ['map', 'set', 'notes', 'monday', '"kept"'])).ended).toMatchObject({ code: 0 });
+  await stop(lost);
+  rmSync(join(folder, 'quorate-0.quorate'), { recursive: true });
+  expect(await (await run(0, restore.args)).ended).toMatchObject({ code: 0, err: '' });
+  await ready(0);
+  await Promise.all([ready(1), ready(2)]);
+  expect((await (await run(2, ['map', 'get', 'notes', 'monday'])).ended).out).toContain('kept');
+});
+
+const guide = read('docs/operations/deploy.md');
+const valueIn = (text: string, name: string): string =>
+  new RegExp(`^${name}=(.*)$`, 'm').exec(text)?.[1] ?? expect.unreachable(`${name} is not set`);
+const ofUnit = (name: string): string => valueIn(read('deploy/quorate.service'), name);
+
+/** Returns the arguments that the unit gives to `quorate`. A shell splits its line as systemd does. */
+function argumentsOfUnit(settings: NodeJS.ProcessEnv): string[] {
+  writeFileSync(join(folder, 'quorate'), '#!/bin/sh\nprintf "%s\\n" "$@"', { mode: 0o700 });
+  const line = ofUnit('ExecStart').replaceAll('$$', '$');
+  const { stdout } = spawnSync('/bin/sh', ['-c', line], { env: { PATH: folder, ...settings }, encoding: 'utf8' });
+  return stdout.split('\n').slice(0, -1);
+}
+
+test('systemd starts a node with the file of settings that docs/operations/deploy.md shows', async () => {
+  const [listen, bootstrap] = [valueIn(guide, 'LISTEN'), valueIn(guide, 'BOOTSTRAP')];
+  const args = argumentsOfUnit({ LISTEN: listen, BOOTSTRAP: bootstrap });
+  expect(args.slice(3)).toEqual(['--listen', listen, '--bootstrap', ...bootstrap.split(' ')]);
+  const node = await start(new Ports(), { name: '10.0.0.1', args });
   await idOf(node);
   await stop(node);
+});
+
+test('systemd starts a single machine with an empty BOOTSTRAP, and keys of mode 0440', async () => {
+  const key = join(folder, 'key');
+  writeFileSync(key, networkKey, { mode: 0o440 });
+  const args = [...argumentsOfUnit({ LISTEN: '0.0.0.0:4700', BOOTSTRAP: '' }), '--network-key-file', key];
+  const ports = new Ports();
+  const node = await start(ports, { name: 'single', args, env: { QUORATE_ENCRYPTION_KEY_FILE: key } });
+  await idOf(node);
+  await isWell(ports, 'single:9464', '/readyz');
+  await stop(node);
+});
+
+test("the unit's sandbox admits the archive and the key file of the guide", () => {
+  expect(valueIn(guide, 'QUORATE_ARCHIVE')).toMatch(new RegExp(`^${ofUnit('ReadWritePaths').replace(/^-/, '')}/`));
+  expect(valueIn(guide, 'QUORATE_ENCRYPTION_KEY_FILE')).toMatch(/^\/etc\//);
+});
+
+test('systemd finds no fault in the unit', ({ skip }) => {
+  const unit = join(root, 'deploy/quorate.service');
+  const { error, status, stderr } = spawnSync('systemd-analyze', ['verify', unit], { encoding: 'utf8' });
+  skip(error !== undefined, 'systemd-analyze is not installed');
+  expect(stderr).not.toContain('quorate.service');
+  expect(status).toBe(0);
 });
 
 test('the container starts a node', async () => {

@@ -40,7 +40,7 @@ export class Service {
     this.#stopMs = Number(field('TimeoutStopSec')) * 1_000;
     for (const made of ['lib', 'run']) mkdirSync(join(folder, made, 'quorate'), { recursive: true, mode: 0o700 });
     // The shell expands the variables of ExecStart as systemd does.
-    const child = this.#spawn(`hostname ${name}; exec ${field('ExecStart')} --load ${program}`);
+    const child = this.#spawn(`hostname ${name}; exec ${field('ExecStart').replaceAll('$$', '$')} --load ${program}`);
     this.#child = child;
     for (const input of [child.stdout, child.stderr]) {
       createInterface({ input }).on('line', (line) => {
