@@ -22,6 +22,7 @@ import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { oldestNode } from '../src/base/version.ts';
+import { checkedFrameworks } from './checked-frameworks.ts';
 import { billOfMaterials } from './supply-chain.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -219,7 +220,7 @@ async function buildPrograms(folder: string): Promise<void> {
     target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    plugins: [fixedCommit, meshInOnePiece, packagesByName],
+    plugins: [fixedCommit, meshInOnePiece, checkedFrameworks, packagesByName],
     logOverride: { 'ignored-bare-import': 'silent' }, // Those of `meshInOnePiece` only group the files.
     metafile: true,
     logLevel: 'warning',

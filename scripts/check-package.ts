@@ -388,6 +388,14 @@ step("with React alone, quorate/react is bundled for a page, has types, and begi
     throw new Error('The build has dropped the directive.');
 });
 
+step('installs beside an old framework, whose adapter names the versions that it needs', () => {
+  const flags = ['--strict-peer-deps', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'];
+  run('npm', ['install', ...flags, 'ai@6'], folder);
+  const { stderr } = spawnSync('node', ['--eval', "import('quorate/ai-sdk')"], { cwd: folder, env, encoding: 'utf8' });
+  if (!/QuorateError: quorate\/ai-sdk needs ai >=.* The installed 6\./.test(stderr))
+    throw new Error(`It said: ${stderr}`);
+});
+
 step('with the frameworks, these entry points can be imported and required, and have types', () => {
   const tested: Readonly<Record<string, string>> = manifest.devDependencies;
   const packages = frameworks.map((name) => `${name}@${tested[name]}`);

@@ -8,7 +8,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
-import { boundsOf } from './ranges.ts';
+import { frameworks as supported } from '../src/integrations/frameworks/versions.ts';
 
 const root = join(import.meta.dirname, '..');
 const leftOut = ['.git', 'dist', 'node_modules', 'package-lock.json'];
@@ -24,8 +24,8 @@ try {
     const lowest = Object.entries(manifest.dependencies).map(([name, range]) => [name, range.replace(/^[~^]/, '')]);
     // The SDK that the tests use needs the newest API. `npm run check:package` has the lowest.
     const dependencies = { ...Object.fromEntries(lowest), '@opentelemetry/api': '1' };
-    const peers = Object.entries(manifest.peerDependencies).filter(([name]) => name in manifest.peerDependenciesMeta);
-    const frameworks = Object.fromEntries(peers.map(([name, range]) => [name, boundsOf(range).lowest]));
+    const peers = Object.entries(supported);
+    const frameworks = Object.fromEntries(peers.map(([name, range]) => [name, range.lowest]));
     const devDependencies = { ...manifest.devDependencies, ...frameworks, 'react-dom': frameworks['react'] };
     // Other packages of the tests would bring newer copies of their own.
     const overrides = { ...manifest.overrides, ...Object.fromEntries(peers.map(([name]) => [name, `$${name}`])) };

@@ -115,6 +115,7 @@ export type ErrorCode =
    * - Two nodes run versions of Quorate that cannot share a mesh.
    * - A call needs a feature that some validators do not have yet. `reason` is then `not-upgraded`.
    * - Node.js is too old, or lacks `node:sqlite`.
+   * - An adapter needs another version of its framework. `package` and `needs` then say which.
    *
    * What to do: Upgrade what the message names. It also says whether all nodes must stop for that. See
    * docs/operations/upgrading.md.

@@ -1,22 +1,26 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
-import { boundsOf } from '../../scripts/ranges.ts';
+import { type Framework, frameworks, isSupported } from '../../src/integrations/frameworks/versions.ts';
 
 const read = (path: string) => JSON.parse(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'));
-const compare = new Intl.Collator('en', { numeric: true }).compare;
+const names = Object.keys(frameworks) as Framework[];
 
-test.each(Object.entries(manifest.peerDependencies))('the tested version of %s lies in %s', (name, range) => {
-  const { version } = read(`node_modules/${name}/package.json`);
-  const { lowest, below } = boundsOf(range);
-  expect(compare(version, lowest)).toBeGreaterThanOrEqual(0);
-  expect(compare(version, below)).toBeLessThan(0);
+test.each(names)('the tested version of %s is supported', (name) => {
+  expect(isSupported(name, read(`node_modules/${name}/package.json`).version)).toBe(true);
+});
+
+test('a peer is a framework in any version, or has the range of the same dependency', () => {
+  expect(Object.keys(manifest.peerDependenciesMeta)).toEqual(names);
+  const ranges = { ...manifest.dependencies, ...Object.fromEntries(names.map((name) => [name, '*'])) };
+  expect(ranges).toMatchObject(manifest.peerDependencies);
 });
 
 test('the lock file has the same ranges', () => {
   expect(read('package-lock.json').packages[''].peerDependencies).toEqual(manifest.peerDependencies);
 });
 
-test.each(['*', '>=1.0.0'])('%s is no range for a peer', (range) => {
-  expect(() => boundsOf(range)).toThrow(/no two bounds/);
+test('versions are compared by their numbers', () => {
+  const versions = ['6.9.9', '7.1.0', '7.1.1', '7.10.0-canary.1', '8.0.0-beta.1', '8.0.0', '71.0.0'];
+  expect(versions.filter((version) => isSupported('ai', version))).toEqual(['7.1.1', '7.10.0-canary.1']);
 });
