@@ -64,6 +64,17 @@ const more: Readonly<Record<Release, readonly string[]>> = {
     ],
     ...['lock show held', 'lock list', 'claims', 'counter c', 'workflows'],
   ],
+  ca58568b: [
+    'inspect judge',
+    'access grant {"subject":"ada","agents":["judge"]}',
+    'access revoke ada',
+    'access rotate-signing-key',
+    'keygen --encryption',
+    'map set m k 1',
+    'map list m --after a',
+    'workflows list --agent judge',
+    'storage',
+  ],
 };
 
 /** Returns the path of each field, with the type of its value. */

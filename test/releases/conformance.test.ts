@@ -38,6 +38,7 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
     ['agents.ts', 'save(16_384)', 'save(70_000_000)'],
   ],
   '40d65591': [],
+  ca58568b: [],
 };
 
 /** Errors travel now, so another value takes their place among those that cannot. */
@@ -49,16 +50,18 @@ const inFirstLayout: readonly Declaration[] = [
   ['errors.ts', 'function', 'isQuorateError'],
   ['protocols/coordination/state-machines/define.ts', 'function', 'defineStateMachine'],
 ];
+const inLayers: readonly Declaration[] = [
+  ['base/errors.ts', 'class', 'QuorateError'],
+  ['base/errors.ts', 'function', 'isQuorateError'],
+  ['base/thrown.ts', 'class', 'NonRetryableError'],
+  ['base/thrown.ts', 'function', 'isNonRetryable'],
+  ['protocols/coordination/primitives/state-machines/define.ts', 'function', 'defineStateMachine'],
+];
 const publicNames: Readonly<Record<Release, readonly Declaration[]>> = {
   d54ad5b0: inFirstLayout,
   bfe389bf: inFirstLayout,
-  '40d65591': [
-    ['base/errors.ts', 'class', 'QuorateError'],
-    ['base/errors.ts', 'function', 'isQuorateError'],
-    ['base/thrown.ts', 'class', 'NonRetryableError'],
-    ['base/thrown.ts', 'function', 'isNonRetryable'],
-    ['protocols/coordination/primitives/state-machines/define.ts', 'function', 'defineStateMachine'],
-  ],
+  '40d65591': inLayers,
+  ca58568b: inLayers,
 };
 
 /** Loads the suites of a release. The public names that they import from its other files are today's. */

@@ -16,6 +16,7 @@ import { type Edit, edit, root, sourcesOf } from './sources.ts';
 
 /** The simulations check rates and times, on a virtual clock. */
 const inBoth: readonly Edit[] = [
+  ...racesOfAll,
   // A busy machine can pause a process for longer than these.
   ['gpu-auction.ts', 'bidMs: 400', 'bidMs: 2_000'],
   ['lock-file.ts', 'const leaseMs = 300', 'const leaseMs = 2_000'],
@@ -35,7 +36,8 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
     ['shared-rate-limit.ts', 'total >= seconds * 1_000 * 0.7', 'counts.every((list) => list.some(Boolean))'],
   ],
   bfe389bf: [...inBoth, ...racesOfLater],
-  '40d65591': racesOfLater,
+  '40d65591': [...racesOfAll, ...racesOfLater],
+  ca58568b: [],
 };
 
 /** Returns the text of an example, and of the files that it names. */
@@ -55,7 +57,7 @@ describe.each(releases.toReversed())('%s', (release) => {
   afterAll(() => sources[Symbol.dispose]());
   const project = join(sources.folder, 'examples');
   const examples = globSync('*.ts', { cwd: project }).sort();
-  for (const one of [...racesOfAll, ...forAnySpeed[release]]) edit(project, one);
+  for (const one of forAnySpeed[release]) edit(project, one);
   const toRun = examples.filter((example) => !covered.has(wholeText(join(project, example))));
   for (const example of toRun) covered.add(wholeText(join(project, example)));
   mkdirSync(join(project, 'node_modules'));

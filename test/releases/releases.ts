@@ -7,8 +7,10 @@ import { promisify } from 'node:util';
 import { type Edit, edit } from './sources.ts';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf', '40d65591'] as const;
+export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b'] as const;
 export type Release = (typeof releases)[number];
+/** The only release whose running nodes can share a mesh with today's. */
+export const lastRelease = releases.at(-1) as Release;
 
 const root = join(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');
@@ -35,6 +37,7 @@ const shortcuts: Readonly<Record<Release, Shortcuts>> = {
     withoutTypes: ['scripts/build.ts', "execFileSync('tsc'", '// '],
   },
   '40d65591': { needs: /^(esbuild|preact)$/, withoutTypes: ['scripts/build.ts', "execSync('tsc", '// '] },
+  ca58568b: { needs: /^(esbuild|preact)$/, withoutTypes: ['scripts/build.ts', "execSync('tsc", '// '] },
 };
 
 async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {
