@@ -4,6 +4,7 @@
  * was acknowledged may be lost. It installs the last commit, not the working tree. `--installs` keeps the installed
  * packages for the next run. It needs root, `iproute2`, `nftables` and `curl`.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -13,6 +14,7 @@ import { acknowledged, Deployment } from '../test/network/redeploy/deployment.ts
 import { lossesIn } from '../test/network/redeploy/history.ts';
 import { installHead, installRelease } from '../test/network/redeploy/install.ts';
 import type { Service } from '../test/network/redeploy/service.ts';
+import { lastRelease } from '../test/releases/releases.ts';
 
 const { values } = parseArgs({ options: { installs: { type: 'string' } } });
 const obstacle = await whyNoHosts();
@@ -22,7 +24,7 @@ if (obstacle !== undefined) {
 }
 const folder = mkdtempSync(join(tmpdir(), 'quorate-redeploy-'));
 const installs = resolve(values.installs ?? folder);
-const [released, head] = [await installRelease('40d65591', installs), await installHead(installs)];
+const [released, head] = [await installRelease(lastRelease, installs), await installHead(installs)];
 const hosts = await Hosts.create(3);
 const mesh = new Deployment(hosts, folder);
 const all = mesh.services;

@@ -214,7 +214,6 @@ export type ErrorCode =
    * - `stream-limit`: This node has too many streamed calls open, in total or to the agent's node. Close some.
    * - `agent-gone`: The agent was unregistered while the message was waiting. Call another agent.
    * - `agent-deleted`: The agent was deleted while the message was waiting. Sending it again starts a new agent.
-   * - `not-upgraded`: The message has a `subject`, and the agent's node is too old to pass it on. Upgrade that node.
    * - `circuit-open`: A circuit breaker is open. Wait for `retryAfterMs`, or give the breaker fallback agents.
    * - `rate-limited`: A rate limit is used up. Wait for `retryAfterMs`.
    *

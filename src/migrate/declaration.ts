@@ -8,10 +8,8 @@
 
 import type { NodeId } from '../base/identity/node-id.ts';
 import { pause } from '../base/runtime/clock.ts';
-import type { CommandClient } from '../protocols/coordination/client/client.ts';
-import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
-import { rowsFormat } from '../protocols/coordination/machine/formats.ts';
+import { clientFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
 import { declareMachines } from '../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import {
   maxMachines,
@@ -28,7 +26,7 @@ import {
   withoutAbsent,
 } from './format-machine.ts';
 
-/** How long a group without rows waits for a validator to declare, in milliseconds: if it is connected, and if not. */
+/** How long an unusable group waits for a validator to declare, in milliseconds: if it is connected, and if not. */
 const connectedMs = 5_000;
 const absentMs = 500;
 const askAgainMs = 100;
@@ -36,15 +34,17 @@ const askAgainMs = 100;
 /** Returns the format that the declarations allow, or 0. Validators of an earlier release come to the same result. */
 export function declaredFormat(machines: StateMachinesReducer, validators: readonly NodeId[], format: number): number {
   const allows = (next: number): boolean => {
-    const have = (name: string): NodeId[] => validators.filter((node) => machines.hasDeclared(node, name, next));
+    const have = (name: string, version = next): NodeId[] =>
+      validators.filter((node) => machines.hasDeclared(node, name, version));
     const upgraded = have(formatMachine.name);
     if (upgraded.length === validators.length) return upgraded.length > 0;
-    // Clients cannot use a group without rows, so it does not wait for a validator that it has never heard of.
-    return (
-      format < rowsFormat &&
-      have(withoutAbsentName).length > validators.length / 2 &&
-      validators.every((node) => upgraded.includes(node) || !machines.knows(node))
-    );
+    // Clients cannot use an earlier format, so the group waits only for validators that may be running.
+    const [isUnusable, awaited] =
+      next === 7
+        ? [format < rowsFormat, validators.filter((node) => machines.knows(node))]
+        : [format < 7, have(formatMachine.name, 7)];
+    const isWanted = have(withoutAbsentName).length > validators.length / 2;
+    return isUnusable && isWanted && awaited.every((node) => upgraded.includes(node));
   };
   return declaredFormats.find(allows) ?? machines.versionOf(formatMachine.name);
 }
@@ -65,7 +65,7 @@ export async function declareFormats({ tools, machines, isConnected, signal }: D
   // Before format 7 the formats have no slots of their own. A machine that is left out stays active, if it is.
   await declareMachines(tools, all.slice(0, maxMachines), signal);
   const began = clock.now();
-  while (!(await client.retry((within) => client.hasFormat(rowsFormat, within), persistence))) {
+  while (!(await client.retry((within) => client.hasFormat(clientFormat, within), persistence))) {
     if (clock.now() - began >= absentMs) {
       const behind = (await client.retry((within) => validatorsBehind(client, within), persistence)) ?? [];
       if (!behind.some(isConnected) || clock.now() - began >= connectedMs) {
@@ -76,11 +76,7 @@ export async function declareFormats({ tools, machines, isConnected, signal }: D
     await pause(clock, askAgainMs, signal);
   }
   if (withoutAbsent.length + all.length <= maxMachines) return;
-  const read = async (over: AbortSignal) => (await client.hasFormat(7, { signal: over })) || undefined;
+  const read = async (over: AbortSignal) => (await client.hasFormat(clientFormat, { signal: over })) || undefined;
   await client.until({ topic: topicOf(formatMachine.name), read, signal });
   await declareMachines(tools, all, signal);
 }
-
-/** Returns true if the group takes what a validator says of its disk. In format 6 it takes only a number of bytes. */
-export const takesRoom = (client: CommandClient, options: OrderingOptions): Promise<boolean> =>
-  client.hasFormat(7, options);

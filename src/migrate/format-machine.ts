@@ -27,7 +27,7 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
 /** The formats that begin once they are declared, even if no slot is free for their machine. Newest first. */
 export const declaredFormats = [newestFormat, 7];
-/** A validator declares these to let its group go on without those that have never declared (`declaration.ts`). */
+/** A validator declares these to let its group go on without those that are absent (`declaration.ts`). */
 export const withoutAbsent = declaredFormats.map((format) => machineFor(format, withoutAbsentName));
 export const formatMachines = [...declaredFormats, rowsFormat].map((format) => machineFor(format));
 

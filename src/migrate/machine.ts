@@ -5,7 +5,7 @@
 
 import { createReducers } from '../agents/reducers.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { newestFormat } from '../protocols/coordination/machine/formats.ts';
+import { clientFormat, newestFormat } from '../protocols/coordination/machine/formats.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import {
@@ -34,6 +34,12 @@ export class UpgradingMachine extends CoordinationMachine {
     return answer;
   }
 
+  /** A restored group has one founder, so it need not wait. In an earlier format, clients wait for the declaration. */
+  override skipTo(floor: number): void {
+    if (this.format === clientFormat) this.convert(newestFormat, this.reducersFor(newestFormat), converters);
+    super.skipTo(floor);
+  }
+
   /** Returns true if the group has moved to the newest format although this validator has not declared it. */
   hasPassedOver(validator: NodeId): boolean {
     const machines = this.inMemory('machines');
@@ -54,7 +60,7 @@ export class UpgradingMachine extends CoordinationMachine {
 
 /**
  * Returns true for a validator that the group has gone on without, unless it announces the group's format. With an
- * earlier release it would replay the log in format 5, and give clients wrong answers.
+ * earlier release it would replay the log by other rules, and give clients wrong answers.
  */
 export function wouldDiverge(validator: NodeId, machine: CoordinationMachine, members: Pick<Members, 'get'>): boolean {
   if (!(machine instanceof UpgradingMachine) || !machine.hasPassedOver(validator)) return false;

@@ -7,6 +7,8 @@ import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
+import { defineGroup } from '../../src/protocols/coordination/group/definition.ts';
+import { continueGroup } from '../../src/protocols/coordination/group/recovery.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type { Member } from '../../src/protocols/membership/membership.ts';
 import { simulateMesh } from '../../src/testing.ts';
@@ -72,15 +74,26 @@ describe('a group without rows', () => {
   });
 
   test.each([
-    [7, upTo7],
-    [6, upTo6],
-    [5, applications],
-  ])('goes no further than format %i with a validator that has declared no more', (format, declared) => {
+    ['ca58568b', upTo7, 7, 7],
+    ['40d65591', upTo6, 6, 8],
+    ['bfe389bf', applications, 5, 8],
+  ])('waits for a validator of %s only while that can be a peer', (_, declared, byLastRelease, byToday) => {
     const { machine, declare } = group();
     declare(2, declared);
+    for (const at of [0, 1]) declare(at, [goingOn(7), ...upTo7]);
+    expect(machine.format).toBe(byLastRelease);
     for (const at of [0, 1]) declare(at, withoutAbsent);
-    expect(machine.format).toBe(format);
+    expect(machine.format).toBe(byToday);
   });
+});
+
+test('a group that is restored from the last release begins in the newest format', () => {
+  const { machine, declare } = group();
+  for (const at of [0, 1, 2]) declare(at, upTo7);
+  const former = defineGroup('mesh', validators, 0);
+  expect(machine.format).toBe(7);
+  continueGroup({ former, machine, founder: createIdentity(), wallMs: 9 }, { executed: 3, time: 3 });
+  expect(machine.format).toBe(8);
 });
 
 test('64 active machines do not keep a group in format 5, which takes no longer declarations', () => {

@@ -1,14 +1,13 @@
-/** Saved states of agents pass between releases: in a mesh with 40d65591, and on disk from bfe389bf. */
+/** Saved states of agents pass between releases: in a mesh with the last release, and on disk from bfe389bf. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { senderOfAlarm } from '../../src/agents/schedules/ringing.ts';
 import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
-import { type Release, releasedPackage } from './releases.ts';
+import { lastRelease, type Release, releasedPackage } from './releases.ts';
 
-async function released(options: MeshOptions, release: Release = '40d65591'): Promise<Mesh> {
+async function released(options: MeshOptions, release: Release = lastRelease): Promise<Mesh> {
   const entry = pathToFileURL(join(await releasedPackage(release), 'dist/index.js'));
   const create: typeof createMesh = (await import(entry.href)).createMesh;
   const mesh = await create({ mode: 'cluster', logger: quiet, ...options });
@@ -72,7 +71,7 @@ const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x
 const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
 
 describe.each([
-  ['40d65591', released],
+  [lastRelease, released],
   ['today', node],
 ])('with a validator of %s', (_, start) => {
   async function bothVersions(host: (mesh: Mesh) => Mesh): Promise<[old: Mesh, present: Mesh]> {
@@ -143,38 +142,22 @@ it.each([
   },
 );
 
-it.each(['validator', 'host'])('alarms ring and are deleted while their %s is still of 40d65591', async (old) => {
-  const first = await (old === 'validator' ? released : node)({
-    coordination: { validators: ['self'], durable: false },
-  });
-  const host = await (old === 'host' ? released : node)({ bootstrap: [addressOf(first)] });
-  const rung = Promise.withResolvers<boolean>();
-  const clocks = host.agents.define('clock', ({ alarms }) => ({
-    async set() {
-      await alarms.set('later', { delayMs: 3_600_000 });
-      await alarms.set('ring', { delayMs: 0 });
-    },
-    ring: () => rung.resolve(alarms.delete('later')),
-  }));
-  await clocks.get('ada').set();
-  expect(await rung.promise).toBe(true);
-});
-
-it('an alarm that a node of today calls rings, although the validators cannot confirm it yet', async () => {
-  const first = await released({ coordination: { validators: ['self'], durable: false } });
-  const host = await node({ bootstrap: [addressOf(first)] });
-  await host.registry.register('clock', () => 'rings');
-  expect(await host.call('clock', null, { from: senderOfAlarm('clock#ring#1') })).toBe('rings');
-});
-
-it('exclusion and a new network key wait until no earlier release is a member', async () => {
-  const common = { networkKey: 'a1'.repeat(32), discover: false };
-  const present = await node({ ...common, dataDir: await directory(), coordination: { validators: ['self'] } });
-  const joining = { ...common, bootstrap: [addressOf(present)] };
-  const [old, other] = [await released(joining), await node(joining)];
-  await meet(present, old, other);
-  const refusal = { code: 'WRONG_VERSION', data: { nodes: [old.id] } };
-  await expect(present.access.rotateNetworkKey('b2'.repeat(32))).rejects.toMatchObject(refusal);
-  await expect(present.access.exclude(other.id)).rejects.toMatchObject(refusal);
-  expect(await present.access.exclude(old.id)).toEqual({ state: 'decided' });
-});
+it.each(['validator', 'host'])(
+  'alarms ring and are deleted while their %s is still of the last release',
+  async (old) => {
+    const first = await (old === 'validator' ? released : node)({
+      coordination: { validators: ['self'], durable: false },
+    });
+    const host = await (old === 'host' ? released : node)({ bootstrap: [addressOf(first)] });
+    const rung = Promise.withResolvers<boolean>();
+    const clocks = host.agents.define('clock', ({ alarms }) => ({
+      async set() {
+        await alarms.set('later', { delayMs: 3_600_000 });
+        await alarms.set('ring', { delayMs: 0 });
+      },
+      ring: () => rung.resolve(alarms.delete('later')),
+    }));
+    await clocks.get('ada').set();
+    expect(await rung.promise).toBe(true);
+  },
+);

@@ -1,4 +1,4 @@
-/** Calls, streams, errors and users' values between a node of release 40d65591 and one of today. */
+/** Calls, streams, errors and users' values between a node of release the last release and one of today. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -6,13 +6,13 @@ import * as today from '../../src/index.ts';
 import { addressOf, directory, meet, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Answer } from '../values.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
 const versions = { present: today, released: today };
 type Version = keyof typeof versions;
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('40d65591'), 'dist/index.js'));
+  const entry = pathToFileURL(join(await releasedPackage(lastRelease), 'dist/index.js'));
   versions.released = await import(/* @vite-ignore */ entry.href);
 }, 900_000);
 
@@ -101,13 +101,3 @@ each(
   },
   120_000,
 );
-
-it('sends the released node no message with a subject', async () => {
-  const { host, caller } = await mixed('released');
-  let calls = 0;
-  await host.registry.register('count', () => ++calls);
-  await pollUntil(() => caller.registry.count() === 1);
-  const refusal = { code: 'REJECTED', data: { reason: 'not-upgraded' } };
-  await expect(caller.call('count', null, { subject: 'ada' })).rejects.toMatchObject(refusal);
-  expect(await caller.call('count', null)).toBe(1);
-});

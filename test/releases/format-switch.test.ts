@@ -1,10 +1,10 @@
 /** A group moves to the newest format once all its validators can, and takes no earlier release after that. */
 import { expect, test } from 'vitest';
 import { hosts } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
-test('removing the last validator of 40d65591 switches, and it cannot be added again', async () => {
-  const from = await releasedPackage('40d65591');
+test('removing the last validator of the last release switches, and it cannot be added again', async () => {
+  const from = await releasedPackage(lastRelease);
   await using site = await hosts(3);
   const validators = await site.ids();
   const oldId = validators[2] as string;
@@ -25,8 +25,8 @@ test('removing the last validator of 40d65591 switches, and it cannot be added a
   expect(await old.call('count', 1)).toBe(await first.call('count', 0));
 });
 
-test('a member of 40d65591 is passed over when the group grows', async () => {
-  const from = await releasedPackage('40d65591');
+test('a member of the last release is passed over when the group grows', async () => {
+  const from = await releasedPackage(lastRelease);
   await using site = await hosts(4);
   const start = (host: number, version?: string) =>
     site.start(host, version, { dataDir: site.dataDirOf(host), ...(host === 0 && { bootstrap: [] }) });

@@ -1,12 +1,12 @@
 /** New groups whose founders run different releases, or are not all there. */
 import { expect, test } from 'vitest';
 import { hosts } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
 const trouble = /differs from|cannot run|has stopped/;
 
 async function founders() {
-  const from = await releasedPackage('40d65591');
+  const from = await releasedPackage(lastRelease);
   const site = await hosts(3);
   const ids = await site.ids();
   const start = (host: number, version?: string) =>
@@ -14,7 +14,7 @@ async function founders() {
   return { from, ids, start, [Symbol.asyncDispose]: () => site[Symbol.asyncDispose]() };
 }
 
-test('with a founder of 40d65591, a group begins in its format', { timeout: 900_000 }, async () => {
+test('with a founder of the last release, a group begins in its format', { timeout: 900_000 }, async () => {
   await using site = await founders();
   const [old, first] = [site.start(0, site.from), site.start(1)];
   // Until these two are a quorum, neither has declared anything.
@@ -26,7 +26,7 @@ test('with a founder of 40d65591, a group begins in its format', { timeout: 900_
   for (const node of [old, first, second]) expect(node.logged).not.toMatch(trouble);
 });
 
-test('a founder of 40d65591 that comes too late executes nothing until it is upgraded', {
+test('a founder of the last release that comes too late executes nothing until it is upgraded', {
   timeout: 900_000,
 }, async () => {
   await using site = await founders();

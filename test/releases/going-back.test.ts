@@ -1,11 +1,11 @@
-/** The layout of the data directory did not change with formats 6 and 7. So a release itself must know when it cannot go on. */
+/** The layout of the data directory did not change with formats 6 to 8. So a release itself must know when it cannot go on. */
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { realClock } from '../../src/base/runtime/clock.ts';
 import { documentsIn } from '../../src/node/files/document-file.ts';
 import { DocumentStore } from '../../src/protocols/documents/copies/document-store.ts';
 import { hosts } from './hosts.ts';
-import { type Release, releasedPackage } from './releases.ts';
+import { lastRelease, type Release, releasedPackage } from './releases.ts';
 
 async function group(release: Release, size: number) {
   const from = await releasedPackage(release);
@@ -16,8 +16,8 @@ async function group(release: Release, size: number) {
   return { ...site, from, start };
 }
 
-test('a validator can go back to 40d65591 until its group has switched', async () => {
-  await using site = await group('40d65591', 2);
+test('a validator can go back to the last release until its group has switched', async () => {
+  await using site = await group(lastRelease, 2);
   const [old, upgraded] = [site.start(0, site.from), site.start(1)];
   await upgraded.call('count', 130);
   await upgraded.kill();
@@ -28,8 +28,8 @@ test('a validator can go back to 40d65591 until its group has switched', async (
 test.each([
   ['bfe389bf', 'in the log', 3],
   ['bfe389bf', 'before the checkpoint', 130],
-  ['40d65591', 'in the log', 3],
-  ['40d65591', 'before the checkpoint', 130],
+  [lastRelease, 'in the log', 3],
+  [lastRelease, 'before the checkpoint', 130],
 ] as const)('%s refuses a validator whose switch is %s, and harms nothing', async (release, _, times) => {
   await using site = await group(release, 1);
   const founder = site.start(0, site.from);

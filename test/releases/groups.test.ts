@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { frameBytes, groupOfLog, headerBytes, readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
 import { unpackCopy } from './folders.ts';
 import { changedValidators, hosts } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 import type { RemoteNode } from './remote-node.ts';
 
 const answersBy = (node: RemoteNode, more: number) =>
@@ -101,10 +101,7 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
     // Without the newcomer, there is no quorum.
     const nodes = [0, 1, 3].map((host) => start(host));
     await expect.poll(async () => (await nodes[2]?.call('status'))?.replica?.executed).toBeGreaterThan(150);
-    // Commands wait until every validator has run this release.
-    const last = start(2);
     expect(await nodes[2]?.call('count', 1)).toBe(151);
-    await last.kill();
     await expectOneState(nodes);
   });
 
@@ -160,24 +157,29 @@ test.each(['stop', 'kill'] as const)(
   },
 );
 
-test('validators of bfe389bf go on without one that never comes back, once it is removed', async () => {
-  const from = await releasedPackage('bfe389bf');
-  await using site = await hosts(3);
-  const validators = await site.ids();
-  const start = (host: number, version?: string) =>
-    site.start(host, version, { dataDir: site.dataDirOf(host), coordination: { validators, changes: 'trust' } });
-  const old = [0, 1, 2].map((host) => start(host, from)) as Four;
-  await old[2].call('count', 5);
-  await Promise.all(old.map((node) => node.kill()));
-  const [first, second] = [start(0), start(1)];
-  await expect.poll(() => first.call('notUpgraded')).toEqual([validators[2]]);
-  await first.call('removeValidator', validators[2]);
-  expect(await second.call('count', 1)).toBe(6);
-});
+test.each(['bfe389bf', '40d65591'] as const)(
+  'validators of %s go on without one that comes back later',
+  async (release) => {
+    const from = await releasedPackage(release);
+    await using site = await hosts(3);
+    const validators = await site.ids();
+    const start = (host: number, version?: string) =>
+      site.start(host, version, { dataDir: site.dataDirOf(host), coordination: { validators, changes: 'trust' } });
+    const old = [0, 1, 2].map((host) => start(host, from)) as Four;
+    await old[2].call('count', 5);
+    await Promise.all(old.map((node) => node.kill()));
+    const [first, second] = [start(0), start(1)];
+    expect(await second.call('count', 1)).toBe(6);
+    await first.kill();
+    const late = start(2);
+    expect(await late.call('count', 1)).toBe(7);
+    await expectOneState([second, late]);
+  },
+);
 
 /** `rolling-upgrade.test.ts` names its validators. Here the mesh chooses them. */
-test('three hosts of 40d65591 with default options are upgraded one at a time under load', async () => {
-  const from = await releasedPackage('40d65591');
+test('three hosts of the last release with default options are upgraded one at a time under load', async () => {
+  const from = await releasedPackage(lastRelease);
   await using site = await hosts(4);
   const nodes = [0, 1, 2].map((host) => site.start(host, from));
   for (const node of nodes) await expect.poll(() => hasThree(node)).toBe(true);

@@ -1,4 +1,4 @@
-/** All releases announce wire version 1. Today's node admits 40d65591, and refuses the older ones. */
+/** Today's node admits the last release, and refuses the older ones. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -7,7 +7,7 @@ import type { createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { addressOf, eventsOf, node, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { loopback, networkKey, otherKey, overQuic } from '../p2p/libp2p/stock-peers.ts';
-import { type Release, releasedPackage, releases } from './releases.ts';
+import { lastRelease, type Release, releasedPackage, releases } from './releases.ts';
 
 type Start = (options: MeshOptions) => Promise<Mesh>;
 const creators = new Map<Release, typeof createMesh>();
@@ -28,9 +28,9 @@ function nodeOf(release: Release): Start {
 }
 
 describe.each([
-  ['dials', node, nodeOf('40d65591')],
-  ['is dialled', nodeOf('40d65591'), node],
-])('40d65591 %s', (_, listener, dialler) => {
+  ['dials', node, nodeOf(lastRelease)],
+  ['is dialled', nodeOf(lastRelease), node],
+])('the last release %s', (_, listener, dialler) => {
   it.each([
     ['WebSockets', loopback.WebSocket, () => ({})],
     ['QUIC', loopback.QUIC, () => ({ libp2p: { transports: [overQuic()] } })],
@@ -49,21 +49,25 @@ describe.each([
 
 const steps = 'Stop all nodes, upgrade them, and start them again';
 const refusal = { code: 'WRONG_VERSION', message: expect.stringContaining(steps) };
-const reason = expect.stringMatching(`^WRONG_VERSION: .*${steps}`);
+const reason = expect.stringMatching(/^WRONG_VERSION: .*quorate 0\.1\.0/);
 
 describe.each<[Release, string, MeshOptions]>([
   ['d54ad5b0', 'TCP', {}],
   ['d54ad5b0', 'TCP with a key', { networkKey }],
   ['bfe389bf', 'TCP', {}],
+  ['40d65591', 'TCP with a key', { networkKey }],
   ['bfe389bf', 'WebSockets with a key', { networkKey, listen: [loopback.WebSocket] }],
-])('%s over %s is refused, and both sides name the steps', (release, _, options) => {
+])("%s over %s is refused, and today's node names the steps", (release, _, options) => {
   it('when it dials', async () => {
     const present = await node(options);
     const refused = eventsOf(present, 'refused');
-    await expect(nodeOf(release)({ ...options, bootstrap: [addressOf(present)] })).rejects.toMatchObject(refusal);
+    await expect(nodeOf(release)({ ...options, bootstrap: [addressOf(present)] })).rejects.toMatchObject({
+      code: 'WRONG_VERSION',
+    });
+    await pollUntil(() => refused.length > 0);
     expect(refused[0]).toMatchObject({ reason });
     expect(present.membership.members().map(({ id }) => id)).toEqual([present.id]);
-    expect(JSON.stringify(checkRefusals(present.status()))).toMatch(new RegExp(`was refused .*${steps}`));
+    expect(JSON.stringify(checkRefusals(present.status()))).toMatch(new RegExp(`was refused .*${steps}`, 'i'));
   });
 
   it('when it is dialled', async () => {

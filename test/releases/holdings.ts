@@ -61,15 +61,13 @@ const defineRun = (mesh: Mesh, tag: string, first: string, second: (signal: Abor
 interface HoldOptions {
   readonly tag: string;
   readonly leaseMs: number;
-  /** A node of 40d65591 ends and wakes its awake agents when a host of several kinds leaves, whatever its release. */
-  readonly mayWakeAgain?: boolean;
 }
 
 /** By tag: checks that all is still held, and gives it back. */
 const releasers = new Map<string, () => Promise<void>>();
 
 /** Takes everything, and returns the tokens. */
-async function hold({ mesh }: Node, { tag, leaseMs, mayWakeAgain }: HoldOptions) {
+async function hold({ mesh }: Node, { tag, leaseMs }: HoldOptions) {
   const { coordination } = mesh;
   const grants = await Array.fromAsync(Object.entries(acquirers(mesh, tag, leaseMs)), async ([name, acquire]) => ({
     name,
@@ -127,7 +125,7 @@ async function hold({ mesh }: Node, { tag, leaseMs, mayWakeAgain }: HoldOptions)
       ['first', 'second'],
     );
     await expectNotes(mesh, tag, ['first', 'second']);
-    const again = started.slice(agentIds(tag).length).filter((id) => !(mayWakeAgain && id === `${tag}-awake/0`));
+    const again = started.slice(agentIds(tag).length);
     assert.deepEqual(again, [`${tag}-asleep/0`]);
     assert.deepEqual(
       steps.map(({ aborted }) => aborted),

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { cli } from '../programs.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
 const application = `export default async (mesh) => {
   await mesh.workflows.define('agent', async (flow) => {
@@ -19,8 +19,8 @@ const application = `export default async (mesh) => {
   void todo.work((task) => task.askHuman('Go on?'));
 }`;
 
-test.each(['node', 'command line'])('with the %s of 40d65591', { timeout: 600_000 }, async (released) => {
-  const old = join(await releasedPackage('40d65591'), 'dist/cli/main.js');
+test.each(['node', 'command line'])('with the %s of the last release', { timeout: 600_000 }, async (released) => {
+  const old = join(await releasedPackage(lastRelease), 'dist/cli/main.js');
   const [server, client] = released === 'node' ? [old, cli] : [cli, old];
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-'));
   const options = { cwd, env: { ...process.env, NO_COLOR: '1', QUORATE_RUNTIME_DIR: join(cwd, 'run') } };

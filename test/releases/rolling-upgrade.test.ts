@@ -1,10 +1,10 @@
-/** A mesh of 40d65591 is upgraded under load, one node at a time. Nothing is lost, and nothing has two holders. */
+/** A mesh of the last release is upgraded under load, one node at a time. Nothing is lost, and nothing has two holders. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { formats, version } from '../../src/base/version.ts';
 import { acknowledgedIn, checkFailures, now, operations, violationsIn } from './history.ts';
 import { hosts } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 import type { RemoteNode } from './remote-node.ts';
 
 /** The hosts. `early` is upgraded before the three validators, and `late` after them. */
@@ -17,7 +17,7 @@ const pair: readonly Name[] = ['early', 'late'];
 const longestLeaseMs = 30_000;
 
 async function releasedMesh() {
-  const from = await releasedPackage('40d65591');
+  const from = await releasedPackage(lastRelease);
   const site = await hosts(names.length);
   const ids = await site.ids();
   const idOf = (name: Name) => ids[names.indexOf(name)] as string;
@@ -67,14 +67,14 @@ async function releasedMesh() {
   return { nodes, idOf, facts, load, allProgress, allAgree, upgrade, [Symbol.asyncDispose]: site[Symbol.asyncDispose] };
 }
 
-test('a mesh of 40d65591 is upgraded under load, one node at a time', { timeout: 900_000 }, async () => {
+test('a mesh of the last release is upgraded under load, one node at a time', { timeout: 900_000 }, async () => {
   await using mesh = await releasedMesh();
   const { nodes, idOf } = mesh;
   const waitedFor = async () => (await nodes.first.call('notUpgraded')).sort();
   await nodes.first.call('fillWork');
   await nodes.second.call('fillRows', 50);
   await Promise.all(names.map(mesh.load));
-  const ofOldClient = await nodes.late.call('hold', { tag: 'old', leaseMs: 10_000, mayWakeAgain: true });
+  const ofOldClient = await nodes.late.call('hold', { tag: 'old', leaseMs: 10_000 });
   await mesh.allProgress();
 
   // A new client among old validators.

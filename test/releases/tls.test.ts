@@ -5,12 +5,12 @@ import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { temporaryFolder } from './folders.ts';
 import { freeAddress } from './hosts.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 import { RemoteNode } from './remote-node.ts';
 
 let from: string;
 beforeAll(async () => {
-  from = await releasedPackage('40d65591');
+  from = await releasedPackage(lastRelease);
 }, 900_000);
 
 async function start(): Promise<Libp2pNetwork> {

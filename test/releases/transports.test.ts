@@ -5,14 +5,14 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createMesh, type MeshOptions } from '../../src/index.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
-import { releasedPackage } from './releases.ts';
+import { lastRelease, releasedPackage } from './releases.ts';
 
 const versions = { present: createMesh, released: createMesh };
 type Version = keyof typeof versions;
 type Mesh = Awaited<ReturnType<typeof start>>;
 
 beforeAll(async () => {
-  const entry = pathToFileURL(join(await releasedPackage('40d65591'), 'dist/index.js'));
+  const entry = pathToFileURL(join(await releasedPackage(lastRelease), 'dist/index.js'));
   versions.released = (await import(/* @vite-ignore */ entry.href)).createMesh;
 }, 900_000);
 

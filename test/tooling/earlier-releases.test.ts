@@ -9,14 +9,14 @@ const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
   [/(?<!runs an )\b(earlier|older|former|previous|old)[\s*/]+(release|format)s?\b/i, 'for an earlier\n * release'],
   [/\b(released[\s*/]+(node|client|validator)s|earlier[\s*/]+(client|validator)s)\b/i, 'Released nodes refuse it'],
   [/(?<!LangGraph's )\bformats?[\s*/-]*\d/i, 'as in format 5'],
-  [/[a-z]Format\d|\b(rows|memory|sessions)Format\b|\bis(Known)?Upgraded\b/, 'isBeyondFormat5'],
+  [/[a-z]Format\d|\b(rows|memory|client)Format\b|\bis(Known)?Upgraded\b/, 'isBeyondFormat5'],
   [/\bhasFormat\b|\bcontext\.format\b|\bformat [<>]=? /, 'context.format >= 7'],
   [/^\s*since\??\((request\b|\))/m, '  since(request: Command): number {'],
 ];
 
 /** The files below src that may know, and what they know. */
 const allowed = {
-  'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds, and needs to read there',
+  'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds',
   'agents/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',
   'control/directory.ts': 'where earlier commands look for the socket',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
@@ -25,10 +25,8 @@ const allowed = {
   'integrations/repo/hook-script.ts': 'installed hooks without a mode',
   'integrations/sessions/checkout.ts': 'stored names of files',
   'node/site/site-home.ts': 'folders whose names are escaped today',
-  'p2p/libp2p/earlier-releases.ts': 'the gate for peers',
   'protocols/coordination/client/client.ts': 'hasFormat',
   'protocols/coordination/client/format-gate.ts': 'the gate for data',
-  'protocols/coordination/client/session.ts': 'format 6 has no sessions',
   'protocols/coordination/machine/formats.ts': 'what format 7 adds to rows',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
 };

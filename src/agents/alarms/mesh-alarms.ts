@@ -1,6 +1,5 @@
 /** The `alarms` of agents. Each is a schedule that calls its agent. */
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -103,11 +102,7 @@ export class MeshAlarms {
     const { id, signal, token } = owner;
     if (signal.aborted) throw hasEnded(id);
     const sent = { ...command, name: alarmsOf(id) + name, holder: token === undefined ? undefined : [id, token] };
-    const { client } = this.#tools;
-    const recalling = recalls
-      ? client.repeat({ ...sent, recalls }, options).catch(ignoring('WRONG_VERSION'))
-      : undefined;
-    const answer = (recalling && (await recalling)) ?? (await client.repeat(sent, options));
+    const answer = await this.#tools.client.repeat({ ...sent, ...(recalls && { recalls }) }, options);
     if (!answer.ok && answer.code === 'GRANT_LOST') throw hasEnded(id);
     return accepted(answer);
   }

@@ -4,7 +4,6 @@
  */
 import * as v from 'valibot';
 import { runIdOf } from '../../base/access/owned-ids.ts';
-import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -138,8 +137,8 @@ export class AgentCaller {
   /** A call waits only in the pause after a failure. */
   async #failing(waiting: number): Promise<FailingCalls | undefined> {
     const { tools, coordination } = this.#parts;
-    const answer = await tools.client.query({ kind: 'schedules.failed' }).catch(ignoring('WRONG_VERSION'));
-    const failed = answer && parseReply(failedAnswer, accepted(answer));
+    const answer = await tools.client.query({ kind: 'schedules.failed' });
+    const failed = parseReply(failedAnswer, accepted(answer));
     const final = failed?.count ?? 0;
     const counts = { count: waiting + this.#retried.size + final, final };
     const queue = coordination.tasks(this.#queue);

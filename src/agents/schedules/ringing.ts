@@ -3,7 +3,6 @@
  * in `from`, and when its turn comes, the agent's node asks the validators whether it still rings.
  */
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { CommandClient } from '../../protocols/coordination/client/client.ts';
 import { accepted } from './commands.ts';
@@ -27,14 +26,12 @@ export function confirmAlarm(client: CommandClient, from: string): Promise<boole
 }
 
 async function ring(client: CommandClient, token: number): Promise<boolean> {
-  // Validators that do not know the command have recalled nothing.
-  const answer = await client.repeat({ kind: 'schedules.ring', token }).catch(ignoring('WRONG_VERSION'));
-  return answer === undefined || parseReply(v.boolean(), accepted(answer));
+  const answer = await client.repeat({ kind: 'schedules.ring', token });
+  return parseReply(v.boolean(), accepted(answer));
 }
 
 /** Tells the validators that a call has failed for good, or has started a run. */
 export async function followCall(client: CommandClient, key: string, run?: string): Promise<void> {
   const token = callOfSender(senderOfAlarm(key));
-  if (token !== undefined)
-    await client.repeat({ kind: 'schedules.follow', token, run }).catch(ignoring('WRONG_VERSION'));
+  if (token !== undefined) await client.repeat({ kind: 'schedules.follow', token, run });
 }

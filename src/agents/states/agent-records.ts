@@ -139,8 +139,8 @@ export class AgentRecords implements Records {
 
   async contentOf(id: AgentId, withState: boolean, options?: OrderingOptions): Promise<RecordContent> {
     const { client } = this.#tools;
-    const answer = await client.query({ kind: 'states.lists', id }, options).catch(ignoring('WRONG_VERSION'));
-    const lists = Object.fromEntries(answer === undefined ? [] : parseReply(listsSchema, unwrap(answer)));
+    const answer = await client.query({ kind: 'states.lists', id }, options);
+    const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
     while (withState) {
       const saves = parseReply(savesSchema, unwrap(await client.query({ kind: 'states.get', id }, options)));
       const found = await this.#stateOf('', saves, { ...options }).then(readVersioned, ignoring(isReleased));

@@ -3,7 +3,7 @@
  * it shares the next command with the others that came meanwhile.
  */
 
-import { isQuorateError, stopped } from '../../base/errors.ts';
+import { stopped } from '../../base/errors.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -119,14 +119,9 @@ export class Sender {
     try {
       const answer = await client.repeat(command, { withinMs, retryUnsent: true, need, signal: sending.signal });
       return parseReply(outcomes, accepted(answer));
-    } catch (error) {
-      if (!isQuorateError(error, 'WRONG_VERSION') || !parts.some((part) => 'work' in part)) throw error;
     } finally {
       this.#awaited.delete(number);
     }
-    // For validators that do not know the field, only the grace time counts.
-    const plain = (parts as readonly Part<'open'>[]).map(({ work: _work, ...part }) => part);
-    return this.#order(verb, plain);
   }
 }
 

@@ -29,9 +29,6 @@ export const specKey = (id: AgentId): EntryKey => entryKeys.spec(id);
 /** Release 40d65591 wrote kinds and specs that stand for no agent, to steer the nodes before it. */
 export const isPlaceholder = (key: string): boolean => key.startsWith('quorate.fence\t', key.indexOf(' ') + 1);
 
-/** Nodes of 40d65591 keep all states in the feeds while a report lacks `readsStored`. */
-export const reportEntry = (report: object): Value => ({ ...report, readsStored: true });
-
 /** Returns the id of the agent whose spec has this key. */
 export const agentOfKey = (key: string): AgentId | undefined =>
   key.startsWith(agentPrefix) && !isPlaceholder(key) ? key.slice(agentPrefix.length) : undefined;

@@ -8,7 +8,7 @@ import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Member, Membership } from '../../protocols/membership/membership.ts';
 import { isLive } from '../../protocols/sharing/live-node-feeds.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey, parseOnce, reportEntry, reportKey } from './entries.ts';
+import { isKindKey, parseOnce, reportKey } from './entries.ts';
 import {
   joined,
   keptIn,
@@ -334,7 +334,7 @@ export class MeshResumption implements Resumption {
 
   #publishReport(changes: Partial<Report>): void {
     this.#report = { ...this.#report, ...changes };
-    this.#parts.entries.set(reportKey, reportEntry(this.#report));
+    this.#parts.entries.set(reportKey, { ...this.#report });
   }
 }
 

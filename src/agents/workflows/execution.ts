@@ -84,7 +84,6 @@ export class Execution implements RunControl {
     const calls = this.#calls;
     const optimism = parts.optimistic
       ? new Optimism({
-          tools,
           calls,
           now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
           deliver: (outcome) => this.#delivery.anticipate(outcome),
@@ -189,7 +188,7 @@ export class Execution implements RunControl {
     await journal.written();
     if (await failIfPoison(this.#inner, isolation, this.#ending.aborted)) return;
     await isolation.begin(over);
-    if (this.tenure.optimism !== undefined) await this.tenure.optimism.begin(isolation.crashes.losses > 0);
+    this.tenure.optimism?.begin(isolation.crashes.losses > 0);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
     if (first === undefined || over.aborted) return;

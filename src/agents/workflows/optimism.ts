@@ -1,11 +1,3 @@
-/**
- * Decides which results the code of an `optimistic` run receives before the journal has them.
- *
- * Invariant: the journal is a prefix of what the code has seen. Entries are appended in order, and a result is early only
- * if no other call is open, so no outcome can get before it. Its entry brings its own time, so `flow.now` replays too.
- */
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import type { Entry, Written } from './journal/commands.ts';
 
@@ -19,7 +11,6 @@ export type Outcome = Extract<Written, { kind: 'done' | 'failed' }>;
 export type EarlyOutcome = Outcome & { readonly at: number };
 
 interface OptimismParts {
-  readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
   readonly calls: { isOnly(call: number): boolean };
   /** Returns the agreed time at which a step ends now. */
   readonly now: () => number;
@@ -38,13 +29,8 @@ export class Optimism {
   }
 
   /** After a loss, it is cautious as far as the last owner can have got. One of those steps may have ended the process. */
-  async begin(wasLost: boolean): Promise<void> {
-    const { client, onError } = this.#parts.tools;
-    try {
-      if ((await client.features()).optimisticSteps) this.#cautious = wasLost ? maxUnstored + 1 : 0;
-    } catch (error) {
-      if (!isExpected(error)) onError(error, 'beginning an optimistic run');
-    }
+  begin(wasLost: boolean): void {
+    this.#cautious = wasLost ? maxUnstored + 1 : 0;
   }
 
   /** Undefined unless the code is ahead. Resolves with true when the journal has caught up, or false if it never will. */

@@ -157,7 +157,7 @@ export interface Access {
   /**
    * Votes to exclude a member for good, by its id, and to remove it from the validators. Call it on a quorum of the
    * validators, or with `changes: 'trust'` on one. Its holder can make a new id, so rotate the network key next.
-   * `force` goes on although some members are too old to follow.
+   * `force` is deprecated, and has no effect.
    *
    * @remarks
    * Nodes that were away learn of it from the validators. The excluded node stops with `NOT_ALLOWED`, and the tokens
@@ -170,8 +170,7 @@ export interface Access {
    * (`nodes`), and resolves when the former key admits nobody. Those that have `missed` it must be started with it.
    *
    * @remarks
-   * A node that restarts with the former key takes the new one from its data directory, and warns. Rejects with
-   * `WRONG_VERSION` while a member is too old to follow.
+   * A node that restarts with the former key takes the new one from its data directory, and warns.
    */
   rotateNetworkKey(key: string): Promise<{
     readonly state: 'voted' | 'decided';

@@ -62,7 +62,7 @@ export const access: readonly Operation[] = [
     summary: 'vote to exclude a member from the mesh permanently',
     input: {
       member: argument('<node>', 'the name or id of the member', text),
-      force: option('--force', 'exclude it even if some members run a version that cannot enforce this', flag),
+      force: option('--force', 'deprecated; it has no effect', flag),
     },
     run: async (mesh, { member, ...options }) =>
       mesh.access.exclude(

@@ -1,5 +1,3 @@
-/** Reads a bounded number of the alarms, runs and streams of one agent. */
-import { ignoring } from '../../base/catching.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { act } from './actions.ts';
@@ -22,10 +20,10 @@ export async function readBelongings(
 ): Promise<Pick<AgentPage, 'alarms' | 'runs' | 'streams' | 'more'>> {
   const ofAlarms = `quorate/alarms/${agent.replace(/[%#]/g, encodeURIComponent)}#`;
   const ofStreams = `${agent}/`;
-  const [alarms, streams, runs = []] = await Promise.all([
+  const [alarms, streams, runs] = await Promise.all([
     firstOf(mesh.schedules.list({ prefix: ofAlarms, ...waitOptions })),
     firstOf(mesh.streams.list({ prefix: ofStreams, ...waitOptions })),
-    mesh.workflows.list({ agent, limit: maxRuns, ...waitOptions }).catch(ignoring('WRONG_VERSION')),
+    mesh.workflows.list({ agent, limit: maxRuns, ...waitOptions }),
   ]);
   return {
     alarms: alarms.map((alarm) => alarmRow(alarm.name.slice(ofAlarms.length), alarm)),

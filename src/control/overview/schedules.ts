@@ -1,5 +1,3 @@
-/** The part of the overview about schedules. */
-import { isQuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { act } from './actions.ts';
@@ -20,14 +18,9 @@ export async function readSchedules(mesh: Mesh, waitOptions: Options): Promise<S
     }
     return rows;
   };
-  try {
-    const first = await read({});
-    if (first.length < maxSchedules) return first;
-    return [...first, ...(await read({ stalled: true, after: first.at(-1)?.name }))];
-  } catch (error) {
-    if (isQuorateError(error, 'WRONG_VERSION')) return [];
-    throw error;
-  }
+  const first = await read({});
+  if (first.length < maxSchedules) return first;
+  return [...first, ...(await read({ stalled: true, after: first.at(-1)?.name }))];
 }
 
 function scheduleRow({ name, state, definition, next, recent: [last], problem }: Status): ScheduleRow {

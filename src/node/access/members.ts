@@ -60,11 +60,10 @@ export class Members {
   readonly exclude: Access['exclude'] = async (node, options) => {
     const { gatekeeper, network, validators, stopping, endTokens } = this.#parts;
     const { motions, excluded } = gatekeeper;
-    const { force } = checkCall('exclude', excludeArguments, options);
+    checkCall('exclude', excludeArguments, options);
     if (!isNodeId(node) || node === network.self)
       throw invalid('Nobody was excluded', { node: 'must be the whole id of a node other than the one that votes' });
     this.#requireValidator();
-    if (!force) this.#requireUpgraded(node);
     // In one go, because a validator that is only removed may be promoted again.
     if (motions.isValidator(node)) await validators.remove(node);
     motions.support(excludePrefix + node);
@@ -84,7 +83,6 @@ export class Members {
     if (keyring === undefined) throw refuse('can only replace one. To set the first key, restart all nodes with it');
     if (isRetired(keyring, key)) throw refuse('was in use before. Make a new one');
     this.#requireValidator();
-    this.#requireUpgraded();
     const asked = motionsFor(keyring, key);
     for (const motion of asked) motions.support(motion);
     const isBegun = keyring.accepted.at(-1) === key;
@@ -119,15 +117,6 @@ export class Members {
     if (validators.length - away.length >= quorum) return;
     const text = `The network key was not changed, because too many validators would miss it. Start: ${this.#names(away)}.`;
     throw new QuorateError('NO_QUORUM', text);
-  }
-
-  #requireUpgraded(toExclude?: NodeId): void {
-    const behind = this.#parts.membership
-      .members()
-      .flatMap((one) => (isLive(one) && one.id !== toExclude && (one.formats?.wire ?? 1) < 2 ? [one.id] : []));
-    if (behind.length === 0) return;
-    const text = `Nothing was changed, because these nodes are too old to follow: ${this.#names(behind)}. Upgrade or stop them${toExclude === undefined ? '' : ', or go on without them by force (--force)'}.`;
-    throw new QuorateError('WRONG_VERSION', text, { reason: 'not-upgraded', nodes: behind });
   }
 
   async #onAll(nodes: readonly NodeId[], request: KeyRequest): Promise<void> {

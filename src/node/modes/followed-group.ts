@@ -4,7 +4,7 @@ import { createReducers } from '../../agents/reducers.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
-import { declareFormats, takesRoom } from '../../migrate/declaration.ts';
+import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
@@ -324,7 +324,7 @@ export class FollowedGroup<Custom> {
     const hasRunOut = (): boolean => isFullDisk(ordering.failure);
     const coldBytes = () => ordering.validator?.values.coldBytes;
     const source = { chosenBytes, coldBytes, room, hasRunOut, f: ordering.group?.f ?? 0 };
-    await declareQuota(tools, { ...source, takesRoom: (within) => takesRoom(tools.client, within) }, signal);
+    await declareQuota(tools, source, signal);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

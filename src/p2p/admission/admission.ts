@@ -17,6 +17,7 @@ import {
   type RefusalCode,
   type Sibling,
   wrongKey,
+  wrongVersion,
 } from './handshake.ts';
 
 export interface AdmissionPort {
@@ -31,8 +32,6 @@ export interface AdmissionPort {
   readonly isKeyProved?: boolean;
   /** True if the peer has dialled. If it is denied, the refusal then waits for its first frame. Default false. */
   readonly isInbound?: boolean;
-  /** Checks what the peer's hello does not tell. Returns undefined if there is no need. Never rejects. */
-  check?(theirs: Hello): Promise<Refusal | undefined> | undefined;
   /** Returns the sibling: another connection with the same peer id, if any. Called when the peer's hello arrives. */
   sibling(): Sibling | undefined;
   /** Pings the sibling, and resolves to true if it answers in time. Never rejects. */
@@ -93,7 +92,7 @@ export class Admission {
     if (this.#state === 'greeting') this.#follow(refusal);
   }
 
-  /** Records that the connection has ended, so that a check or probe that is under way cannot admit it. */
+  /** Records that the connection has ended, so that a probe that is under way cannot admit it. */
   onLost(): void {
     this.#isLost = true;
   }
@@ -171,21 +170,13 @@ export class Admission {
       return;
     }
     this.#hasReceivedHello = true;
-    // If the connection has proved the key, the check may know why the proof is missing. Otherwise `#answer` refuses.
+    // If the connection has proved the key, the peer's version may explain a missing proof. It is refused either way.
     const proof = theirs.proof ?? (this.#port.isKeyProved === true ? this.#port.proof : undefined);
     this.#onProof(proof);
-    if (this.settled) return;
-    const isFit = this.#decide({ ...theirs, ...(proof && { proof }) }, undefined).type === 'admit';
-    const checked = isFit ? this.#port.check?.(theirs) : undefined;
-    if (checked === undefined) this.#answer(theirs);
-    else void checked.then((refusal) => (refusal === undefined ? this.#answer(theirs) : this.refuse(refusal)));
-  }
-
-  /** Until now the connection was no sibling to others, as if the hello were still on its way. */
-  #answer(theirs: Hello): void {
     if (this.settled || this.#isLost) return;
     this.#theirs = theirs;
-    this.#follow(this.#decide(theirs, this.#port.sibling()));
+    const tooOld = proof === theirs.proof ? undefined : wrongVersion(this.#mine, theirs);
+    this.#follow(tooOld ?? this.#decide(theirs, this.#port.sibling()));
   }
 
   #decide(theirs: Hello, sibling: Sibling | undefined): Decision {

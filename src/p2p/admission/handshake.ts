@@ -24,7 +24,7 @@ export const helloProtocol = '/quorate/hello/1';
 /** Far above the size of an honest frame (about 120 bytes), and small enough to be harmless. */
 export const maxHelloBytes = 1_024;
 /** The range of wire versions that this code supports. Raise it when a protocol changes incompatibly. */
-export const wireVersions = { min: 1, max: 2 } as const;
+export const wireVersions = { min: 2, max: 2 } as const;
 
 /** In UTF-16 units: two such names and the rest of a hello stay below `maxHelloBytes` in any script. */
 export const maxNameLength = 128;
@@ -170,11 +170,16 @@ export function decide(input: DecisionInput): Decision {
   if (mine.mesh !== theirs.mesh) {
     return { type: 'refuse', code: 'WRONG_MESH', detail: `this node is in mesh "${mine.mesh}", not "${theirs.mesh}"` };
   }
-  if (mine.wireMax < theirs.wireMin || theirs.wireMax < mine.wireMin) {
-    const detail = `this node (quorate ${mine.version}) speaks wire versions ${mine.wireMin} to ${mine.wireMax}, the other (quorate ${theirs.version}) ${theirs.wireMin} to ${theirs.wireMax}`;
-    return { type: 'refuse', code: 'WRONG_VERSION', detail };
-  }
-  return sibling === undefined ? { type: 'admit' } : decideBesideSibling(theirs, sibling);
+  return (
+    wrongVersion(mine, theirs) ?? (sibling === undefined ? { type: 'admit' } : decideBesideSibling(theirs, sibling))
+  );
+}
+
+/** Returns the refusal for a peer that has no wire version in common with this node. */
+export function wrongVersion(mine: Hello, theirs: Hello): Refusal | undefined {
+  if (mine.wireMax >= theirs.wireMin && theirs.wireMax >= mine.wireMin) return undefined;
+  const detail = `this node (quorate ${mine.version}) speaks wire versions ${mine.wireMin} to ${mine.wireMax}, the other (quorate ${theirs.version}) ${theirs.wireMin} to ${theirs.wireMax}`;
+  return { type: 'refuse', code: 'WRONG_VERSION', detail };
 }
 
 /** Returns the refusal for a peer whose proof is not the expected one. It comes first, as other refusals say more. */
@@ -234,7 +239,7 @@ export function refusalError(code: RefusalCode, detail: string, by: 'us' | 'them
 const remedies: Readonly<Record<RefusalCode, string>> = {
   WRONG_NETWORK_KEY: 'Give all nodes of a mesh the same networkKey. After a rotation, that is the new one.',
   WRONG_MESH: 'Give both nodes the same mesh name, or dial an address of your own mesh.',
-  WRONG_VERSION: 'Update the older of the two to a version of quorate that the other understands.',
+  WRONG_VERSION: 'These versions cannot share a mesh. Stop all nodes, upgrade them, and start them again.',
   NOT_ALLOWED: 'Add the node id to the allow-list of the refusing node if it should be let in.',
   DUPLICATE: 'Nothing needs to be done.',
   IDENTITY_IN_USE: 'Stop the other process, or give each node its own data directory, so that each has its own key.',

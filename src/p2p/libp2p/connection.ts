@@ -37,8 +37,6 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   first: Uint8Array = new Uint8Array(0);
   /** The peer's first bytes, plain or decrypted, are not the start of a libp2p connection. */
   hasWrongOpening = false;
-  /** How long a dialler stays silent between the nonces and its first encrypted bytes (dialer.ts). */
-  cipherDelayMs = 0;
   /** The peer did not prove the identity that the dialled address names. */
   wrongPeer = false;
   bytesRead = 0;
@@ -92,10 +90,6 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
 
   get networkKey(): string | undefined {
     return this.#cipher?.key();
-  }
-
-  get hasCipher(): boolean {
-    return this.#cipher !== undefined;
   }
 
   /** Passes all further data through `cipher`, including bytes that are already buffered. */

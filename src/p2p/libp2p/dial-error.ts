@@ -78,7 +78,7 @@ function identityInUse(address: string, self: NodeId): QuorateError {
   );
 }
 
-export function wrongNetworkKey(address: string, keyed: boolean, cause: unknown): QuorateError {
+function wrongNetworkKey(address: string, keyed: boolean, cause: unknown): QuorateError {
   return new QuorateError(
     'WRONG_NETWORK_KEY',
     `The node at ${address} ${keyed ? 'has another network key, or none' : 'has a network key, and this one has none'}. Give all nodes of a mesh the same networkKey. After a rotation, that is the new one.`,

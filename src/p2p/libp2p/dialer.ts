@@ -15,8 +15,7 @@ import { refusalError } from '../admission/handshake.ts';
 import { DialBackoff } from '../limits/dial-backoff.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
-import { dialError, inBackoff, isOwnKey, wrongNetworkKey } from './dial-error.ts';
-import { cipherDelaysMs, mayHideWrongKey } from './earlier-releases.ts';
+import { dialError, inBackoff, isOwnKey } from './dial-error.ts';
 import { networkOf } from './inbound-gate.ts';
 import { SelfDials } from './self-dials.ts';
 import type { Sessions } from './sessions.ts';
@@ -29,7 +28,7 @@ export interface DialerPort {
   readonly sessions: Sessions;
   readonly events: Emitter<NetworkEvents>;
   ownAddresses(): readonly string[];
-  dial(address: Multiaddr, signal: AbortSignal, cipherDelayMs: number): Promise<Connection>;
+  dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
   /** Returns why a peer may not be connected; undefined when it may. */
   denial(peer: NodeId): string | undefined;
 }
@@ -111,15 +110,11 @@ export class Dialer {
     }
   }
 
-  async #connection(target: Multiaddr, address: string, signal: AbortSignal, trial = 0): Promise<Connection> {
+  async #connection(target: Multiaddr, address: string, signal: AbortSignal): Promise<Connection> {
     const begun = this.#port.clock.now();
     try {
-      return await this.#port.dial(target, signal, cipherDelaysMs[trial] ?? 0);
+      return await this.#port.dial(target, signal);
     } catch (cause) {
-      if (!signal.aborted && mayHideWrongKey(cause)) {
-        if (trial + 1 < cipherDelaysMs.length) return this.#connection(target, address, signal, trial + 1);
-        throw wrongNetworkKey(address, true, cause);
-      }
       if (signal.aborted && !isOwnKey(cause)) {
         throw cause instanceof DialFailure && cause.connection?.bytesRead ? stalled(address) : signal.reason;
       }

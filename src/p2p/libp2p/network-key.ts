@@ -20,7 +20,6 @@ import { byteStream } from '@libp2p/utils';
 import { xsalsa20 } from '@noble/ciphers/salsa.js';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { pause, realClock } from '../../base/runtime/clock.ts';
 import { type Cipher, GuardedConnection } from './connection.ts';
 import { multistreamHeader, nonceBytes, nonceMark, openingOf } from './opening.ts';
 import { checkEncryptionChoice } from './protocol-choice.ts';
@@ -58,7 +57,6 @@ export function protectorOf(keys: () => readonly string[]): () => ConnectionProt
         stream.write(nonce, options),
       ]);
       stream.unwrap();
-      if (connection.cipherDelayMs > 0) await pause(realClock, connection.cipherDelayMs, options?.signal);
       if (connection.status !== 'open') throw new Error('The connection closed after the nonces.');
       const candidates = connection.direction === 'inbound' ? keys() : keys().slice(0, 1);
       connection.useCipher(cipherOf(connection, candidates, nonce, theirs.slice()));

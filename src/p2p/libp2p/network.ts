@@ -217,9 +217,9 @@ export class Libp2pNetwork implements Network {
     return this.#dialer.connect(address, options);
   }
 
-  async #dial(address: Multiaddr, signal: AbortSignal, cipherDelayMs: number): Promise<Connection> {
+  async #dial(address: Multiaddr, signal: AbortSignal): Promise<Connection> {
     if (this.#node === undefined || this.#state !== 'started') throw stopped();
-    const connection = await this.#node.dial(address, signal, cipherDelayMs);
+    const connection = await this.#node.dial(address, signal);
     const session = this.#sessions.of(connection);
     if (session !== undefined) session.isForMesh = true;
     return connection;

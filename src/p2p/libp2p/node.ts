@@ -46,7 +46,7 @@ export interface Node {
   /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that cannot be used here. */
   start(): Promise<void>;
   /** Dials directly, bypassing libp2p's dial queue, which would return an existing connection. */
-  dial(address: Multiaddr, signal: AbortSignal, cipherDelayMs: number): Promise<Connection>;
+  dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
 }
 
 /** How long securing an inbound connection may take. Generous: a hundred nodes may be starting on this machine. */

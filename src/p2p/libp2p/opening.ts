@@ -7,9 +7,6 @@ export const nonceBytes = 24;
 /** The end of the nonce of a node that answers a wrong key before it hangs up. The 20 bytes before it are random. */
 export const nonceMark = Uint8Array.of(0x9c, 0x51, 0xe7, 0x01);
 
-export const isMarked = (nonce: Uint8Array): boolean =>
-  nonceMark.every((byte, at) => byte === nonce[nonceBytes - nonceMark.length + at]);
-
 export type Opening = 'header' | 'nonce';
 
 /** Returns what `bytes` start with, or undefined while they are only a part of the header. */

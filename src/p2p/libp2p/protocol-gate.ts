@@ -36,8 +36,6 @@ export interface GatePolicy {
 export interface ProtocolGate {
   /** When the peer last sent something. */
   readonly heardAt: number;
-  /** The transport has brought the muxer. */
-  readonly hasOwnMuxer: boolean;
   open(policy: GatePolicy): void;
   /** Lifts the limits for strangers. The peer may now open streams at the rate that `openings` allows. */
   admit(openings: Allowance): void;
@@ -60,7 +58,6 @@ export function yamuxWithGate(clock: Clock): () => StreamMuxerFactory {
     connection.pause();
     const muxer = yamux(() => policy?.protocols() ?? []).createStreamMuxer(connection);
     gates.set(muxer.streams, {
-      hasOwnMuxer: false,
       get heardAt() {
         return muxer.heardAt;
       },
@@ -92,7 +89,6 @@ export function withGate(factory: StreamMuxerFactory, clock: Clock): StreamMuxer
 /** Holds back each stream that the muxer announces, and announces it again once it has a protocol. */
 class ForeignMuxerGate implements ProtocolGate {
   heardAt: number;
-  readonly hasOwnMuxer = true;
   readonly #muxer: StreamMuxer;
   readonly #connection: MessageStream;
   readonly #clock: Clock;

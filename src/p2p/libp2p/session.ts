@@ -4,7 +4,7 @@
  */
 
 import type { Connection, Stream } from '@libp2p/interface';
-import { asError, messageOf } from '../../base/errors.ts';
+import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
@@ -22,7 +22,6 @@ import {
 import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
 import { keyProvedByPnet } from './connection.ts';
-import { checkRelease } from './earlier-releases.ts';
 import { FrameMemory } from './frame-memory.ts';
 import { MuxerViolation } from './muxer.ts';
 import { keyProof } from './network-key.ts';
@@ -266,11 +265,6 @@ export class Session {
       isInbound: !this.outbound,
       send: (frame) => this.#send(frame),
       denial: () => this.#port.denial(this.peer),
-      check: (theirs) =>
-        checkRelease(theirs, this.connection)?.catch((error: unknown) => {
-          if (!this.admission.settled) this.abort(`its release could not be checked (${messageOf(error)})`);
-          return undefined;
-        }),
       sibling: () => {
         const found = this.#port.sibling(this);
         this.#sibling = found?.session;

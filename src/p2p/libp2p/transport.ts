@@ -99,14 +99,12 @@ export class TransportGuard {
   }
 
   /** Makes a new connection, secured and multiplexed, although there may be others with the peer. */
-  async connect(address: Multiaddr, signal: AbortSignal, cipherDelayMs = 0): Promise<Connection> {
+  async connect(address: Multiaddr, signal: AbortSignal): Promise<Connection> {
     const found = this.#transports.find(({ transport }) => transport.dialFilter([address]).length > 0);
     if (found === undefined) throw undialable(address.toString());
     let connection: GuardedConnection | undefined;
     const options = beforeUpgrade({ signal, upgrader: found.upgrader }, (made) => {
-      if (!(made instanceof GuardedConnection)) return;
-      connection = made;
-      connection.cipherDelayMs = cipherDelayMs;
+      if (made instanceof GuardedConnection) connection = made;
     });
     try {
       return await found.transport.dial(address, options);

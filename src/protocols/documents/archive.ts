@@ -46,12 +46,5 @@ export interface DocumentArchive {
   onDeleted(listener: (prefix: string) => void): () => void;
 }
 
-/** The validators are away, or cannot keep documents yet. */
-export const unavailable = [
-  'NO_QUORUM',
-  'NO_VALIDATORS',
-  'UNKNOWN_OUTCOME',
-  'REJECTED',
-  'WRONG_VERSION',
-  'STOPPED',
-] as const;
+/** The validators are away. */
+export const unavailable = ['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED', 'STOPPED'] as const;

@@ -132,8 +132,6 @@ export class Keeper {
         this.coldError = undefined;
       } catch (error) {
         this.coldError = isQuorateError(error, 'ARCHIVE_UNAVAILABLE') ? error : undefined;
-        // Validators that cannot keep documents have none.
-        this.hasRead ||= isQuorateError(error, 'WRONG_VERSION');
         if (!isOneOf(error, ...unavailable))
           this.problem = `Document '${nameIn(this.#key)}' does not reach the validators: ${messageOf(error)}`;
         this.#sendIn(sendAfterMs.failed);

@@ -20,7 +20,7 @@ import { maxHeaderBytes, maxStreamChannels } from './limits.ts';
 import { LocalMessaging, type LocalMessagingOptions, type MessagingStatus } from './local.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
-import { notDelivered, rejected } from './outcome.ts';
+import { rejected } from './outcome.ts';
 import type { Outgoing } from './outgoing.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerQuotas } from './peer-quotas.ts';
@@ -77,8 +77,6 @@ const gone: ReadonlySet<MemberState> = new Set<MemberState>(['unreachable', 'rem
 const straysPerSecond = 1_000;
 /** How long shutdown waits for callers to close their channels, in milliseconds. */
 const closeTimeoutMs = 1_000;
-/** A node that announces this format of the state also reads subjects. */
-const subjectsFormat = 7;
 
 export class ClusterMessaging extends LocalMessaging {
   readonly #options: ClusterMessagingOptions;
@@ -201,10 +199,7 @@ export class ClusterMessaging extends LocalMessaging {
       memory: this.#memory.of(record.node),
       reader: this.#reader,
       clock: this.clock,
-      open: (peer, signal) => {
-        this.#checkReadable(peer, outgoing);
-        return this.#channelsTo(peer).open(signal);
-      },
+      open: (peer, signal) => this.#channelsTo(peer).open(signal),
       follow: (from, hint) => this.#whereTo(outgoing.agent, from, hint),
       openHere: () =>
         this.dispatcher.has(outgoing.agent)
@@ -221,14 +216,6 @@ export class ClusterMessaging extends LocalMessaging {
     toPeer.take(1);
     void stream.start();
     return stream;
-  }
-
-  /** Without its subject, the message of a client would pass for that of a server. */
-  #checkReadable(node: NodeId, { agent, subject }: Outgoing): void {
-    if (subject === undefined) return;
-    const member = this.#options.membership.get(node);
-    if (member === undefined) throw notDelivered(agent, 'unreachable', node);
-    if ((member.formats?.state ?? 0) < subjectsFormat) throw rejected(agent, 'not-upgraded', { node });
   }
 
   #channelsTo(peer: NodeId): StreamChannels {
@@ -268,7 +255,6 @@ export class ClusterMessaging extends LocalMessaging {
     return {
       limits: this.limits,
       clock: this.clock,
-      checkReadable: (peer, outgoing) => this.#checkReadable(peer, outgoing),
       onAnswered: (peer) => this.#options.membership.heardFrom(peer),
       catchUp: (peer, head, signal) => this.#options.heads?.reached(peer, head, signal),
       follow: (call, from, hint) => this.#follow(call, from, hint),

@@ -22,7 +22,6 @@ export type RejectedReason =
   | 'stream-limit'
   | 'agent-gone'
   | 'agent-deleted'
-  | 'not-upgraded'
   | 'circuit-open'
   | 'rate-limited';
 /** `data.reason` of `UNKNOWN_OUTCOME`: what went wrong after the message was sent. */
@@ -98,7 +97,6 @@ const rejectedText: Record<Exclude<RejectedReason, 'no-such-method' | 'invalid-m
   'stream-limit': 'too many streams are open; close some first',
   'agent-gone': 'it was unregistered while the message waited',
   'agent-deleted': 'it was deleted while the message waited; sending again starts a new agent',
-  'not-upgraded': 'its node cannot tell the handler the subject of a message; upgrade Quorate there',
   'circuit-open': 'its circuit breaker is open; try again after data.retryAfterMs, or name fallback agents',
   'rate-limited': 'a rate limit of this node is used up; try again after data.retryAfterMs',
 };

@@ -39,8 +39,6 @@ export class PendingCalls {
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Throws if the peer cannot read this message. */
-  checkReadable(peer: NodeId, outgoing: Outgoing): void;
   /** Reports that the peer replied, and is therefore alive. */
   onAnswered(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -120,7 +118,6 @@ export class RemoteCall implements LinkedCall {
     const remaining = outgoing.deadlineAt - (this.#moves === 0 ? this.#startedAt : this.#host.clock.now());
     let frame: Uint8Array;
     try {
-      this.#host.checkReadable(link.peer, outgoing);
       frame = encodeRequest(
         this.isCast ? frameType.cast : frameType.request,
         id,

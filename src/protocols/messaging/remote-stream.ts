@@ -106,10 +106,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
       channel.send(frame);
     } catch (error) {
       const own = isQuorateError(error) && ['PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE'].includes(error.code);
-      const failure =
-        own || (isQuorateError(error) && error.data['reason'] === 'not-upgraded')
-          ? error
-          : notDelivered(outgoing.agent, 'unreachable', this.#peer, error);
+      const failure = own ? error : notDelivered(outgoing.agent, 'unreachable', this.#peer, error);
       this.#fail(failure, failure);
     }
   }

@@ -5,7 +5,7 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { backupDataDir, restoreDataDir } from '../../../src/admin.ts';
 import { OrderedDocuments } from '../../../src/agents/documents/archive.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { createMesh, type Mesh, type OpenDocumentOptions, QuorateError } from '../../../src/index.ts';
+import { createMesh, type Mesh, type OpenDocumentOptions } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -124,21 +124,6 @@ it('keeps out what never reached the validators, from a node that was away for o
   await sim.restart(away);
   await sim.advance(35_000);
   expect(await Promise.all(names.map((name) => read(again, name)))).toEqual(['', '', 'offline']);
-});
-
-it('works while the validators cannot keep documents, and hands them in when they can', async () => {
-  await using sim = await simulateMesh({ nodes: 3 });
-  const [a, b] = sim.nodes;
-  host(b);
-  for (const method of ['look', 'read'] as const)
-    vi.spyOn(OrderedDocuments.prototype, method).mockRejectedValue(new QuorateError('WRONG_VERSION', 'Not yet.'));
-  await write(b, 'notes/ada', 'early');
-  expect([(await b.documents.open('notes/bob')).isSynced, troubleOf(b)]).toEqual([true, undefined]);
-  await sim.advance(5_000);
-  vi.restoreAllMocks();
-  await sim.advance(31_000);
-  sim.crash(b);
-  expect(await read(a, 'notes/ada')).toBe('early');
 });
 
 it('sends the edit and not the document, and stores the document and not its history', async () => {

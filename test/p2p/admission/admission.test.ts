@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Admission, type AdmissionPort } from '../../../src/p2p/admission/admission.ts';
-import type { Hello, HelloFrame, Refusal, Sibling } from '../../../src/p2p/admission/handshake.ts';
+import type { Hello, HelloFrame, Sibling } from '../../../src/p2p/admission/handshake.ts';
 
 const hello: Hello = { wireMin: 1, wireMax: 1, mesh: 'm', version: '1', instance: new Uint8Array(16), epoch: 1 };
 const sibling: Sibling = { instance: new Uint8Array(16).fill(1), admitted: true, preferred: 'this' };
@@ -52,26 +52,14 @@ describe('Admission', () => {
     expect([a.admission.admitted, b.admission.admitted]).toEqual([false, false]);
   });
 
-  it('gives no answer while a check is under way, and tells both sides of its refusal', async () => {
-    const checked = Promise.withResolvers<Refusal>();
-    const [a, b] = [side(hello, { check: () => checked.promise }), side(hello)];
+  it.each([false, true])('admits after a probe, unless the connection is lost (%s)', async (isLost) => {
+    const due = Promise.withResolvers<boolean>();
+    const [a, b] = [side(hello, { sibling: () => sibling, probeSibling: () => due.promise }), side(hello)];
     await converse(a, b);
-    expect([a.log, b.log]).toEqual([[], []]);
-    checked.resolve({ type: 'refuse', code: 'WRONG_VERSION', detail: 'too old' });
+    if (isLost) a.admission.onLost();
+    due.resolve(false);
     await converse(a, b);
-    expect([a.log, b.log]).toEqual([['WRONG_VERSION by us'], ['WRONG_VERSION by them']]);
-  });
-
-  it.each([false, true])('admits after a check or a probe, unless the connection is lost (%s)', async (isLost) => {
-    const due = Promise.withResolvers<undefined>();
-    const checking = { check: () => due.promise };
-    const probing = { sibling: () => sibling, probeSibling: () => due.promise.then(Boolean) };
-    const pairs = [checking, probing].map((port) => [side(hello, port), side(hello)] as const);
-    for (const [a, b] of pairs) await converse(a, b);
-    if (isLost) for (const [a] of pairs) a.admission.onLost();
-    due.resolve(undefined);
-    for (const [a, b] of pairs) await converse(a, b);
-    expect(pairs.map(([a]) => a.log)).toEqual(isLost ? [[], []] : [['admitted'], ['sibling dropped', 'admitted']]);
+    expect(a.log).toEqual(isLost ? [] : ['sibling dropped', 'admitted']);
   });
 
   it('says nothing to a denied peer that has dialled, until it has spoken', () => {

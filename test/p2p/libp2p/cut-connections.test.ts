@@ -104,27 +104,7 @@ describe('a node with a key', () => {
     expect(complaints).toMatchObject([{ reason: expect.stringMatching(/^WRONG_NETWORK_KEY/) }]);
   });
 
-  /** Acts as release 40d65591 does if the key is wrong, for the first `times` connections. Then it acts as `later`. */
-  function hangingUp(times: number, later: (socket: Socket) => void = (socket) => socket.destroy()) {
-    let seen = 0;
-    return serve((socket) => {
-      if (++seen > times) return later(socket);
-      socket.write(randomBytes(nonceBytes));
-      return socket.on('data', () => socket.bytesRead > nonceBytes && socket.resetAndDestroy());
-    });
-  }
-
-  it('names another key of release 40d65591, which only hangs up', async () => {
-    expect(await dial(await hangingUp(Number.POSITIVE_INFINITY))).toMatch(/^WRONG_NETWORK_KEY/);
-  });
-
-  it('meets a peer whose first connections broke in just that way', async () => {
-    const port = Number((await startNetwork({ networkKey })).address.split('/')[4]);
-    const pass = (near: Socket) => near.pipe(connect(port, '127.0.0.1').on('error', () => near.destroy())).pipe(near);
-    expect(await dial(await hangingUp(3, pass))).toBe('met');
-  });
-
-  it('does not blame the key of release 40d65591 whose connections all end after the nonce', async () => {
+  it('does not blame the key of a peer whose connection ends after the nonce', async () => {
     expect(await dial(await serve((socket) => socket.resume().end(randomBytes(nonceBytes))))).toMatch(brokenOnly);
   });
 

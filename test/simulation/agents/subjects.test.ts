@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import type { AccessGrant } from '../../../src/base/access/access.ts';
 import { allows } from '../../../src/base/access/grant.ts';
-import { formats } from '../../../src/base/version.ts';
 import { checkInput } from '../../../src/control/operation.ts';
 import { type CallContext, durable, type Mesh } from '../../../src/index.ts';
 import { operationAt } from '../../../src/integrations/http/routes.ts';
@@ -103,21 +102,4 @@ it('keeps the subject with a run, its children, its continuation and its rerun',
   expect(await run.result()).toEqual(['ada', 'ada']);
   expect(await (await run.rerun({ from: 1 })).result()).toEqual(['ada', 'ada']);
   expect(await ada('agents/call', { agent: 'who/a', method: 'ask' })).toEqual({ result: ['ada', 'ada'] });
-});
-
-it('sends no subject to a node that cannot read it', async () => {
-  await using scene = await accounts();
-  const { sim, caller, hosts } = scene;
-  await hosts[0].stop();
-  const { state } = formats;
-  using _ = { [Symbol.dispose]: () => void Object.assign(formats, { state }) };
-  Object.assign(formats, { state: 6 });
-  await (await sim.restart(hosts[0])).registry.register('old', () => 'ran');
-  await sim.advance(2_000);
-  for (const route of ['agents/call', 'agents/stream'])
-    await expect(clientOf(caller, 'ada')(route, { agent: 'old' })).rejects.toMatchObject({
-      code: 'REJECTED',
-      data: { reason: 'not-upgraded' },
-    });
-  expect(await caller.call('old', null)).toBe('ran');
 });

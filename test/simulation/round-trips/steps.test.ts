@@ -1,8 +1,6 @@
 /** What wakes and runs cost. Node 0 validates, node 1 hosts, and node 2 calls. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { type AgentContext, durable, type Flow } from '../../../src/index.ts';
-import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
-import { featuresOf } from '../../../src/protocols/coordination/machine/formats.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { count } from './count.ts';
 
@@ -64,12 +62,6 @@ it.each([
   await using all = await scene();
   const { commands, queries } = await count(() => all.run(workflow, length));
   expect([commands, queries]).toEqual([{ 'journal.start': 1, 'journal.append': appends }, {}]);
-});
-
-it('an optimistic run waits for each step until the validators have the feature', async () => {
-  await using all = await scene();
-  using _ = vi.spyOn(CommandClient.prototype, 'features').mockResolvedValue(featuresOf(6));
-  expect((await count(() => all.run('optimistic', 3))).commands).toEqual({ 'journal.start': 1, 'journal.append': 4 });
 });
 
 it('the caller sees a woken agent at once and only once, and the others within 100 ms', async () => {

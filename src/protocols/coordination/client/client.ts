@@ -9,7 +9,7 @@ import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
-import { type Features, featuresOf, newestFormat, rowsFormat } from '../machine/formats.ts';
+import { clientFormat, type Features, featuresOf, newestFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import { FormatGate, type FormatGateParts } from './format-gate.ts';
@@ -181,14 +181,7 @@ export class CommandClient {
 
   /** Returns the rules that the group follows, as its reducers see them. Rejects like `query`. */
   async features(options?: OrderingOptions): Promise<Features> {
-    let format = newestFormat;
-    while (format > rowsFormat && !(await this.hasFormat(format, options))) format--;
-    return featuresOf(format);
-  }
-
-  /** Those of `features` that are known without asking. */
-  get knownFeatures(): Features {
-    return this.#gate.knownFeatures;
+    return featuresOf((await this.hasFormat(newestFormat, options)) ? newestFormat : clientFormat);
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {

@@ -1,6 +1,6 @@
 /**
- * What a client knows of the format of its group's state. Clients speak only formats with rows. So calls wait until
- * the group has one, which it does a moment after it was founded, or restarted with the data of an earlier release.
+ * What a client knows of the format of its group's state. Clients speak no format before `clientFormat`. So calls wait
+ * until the group has it, which it does a moment after it was founded, or restarted with the data of an earlier release.
  *
  * That costs one read for each group that the node follows, since a group's format never goes back.
  */
@@ -8,7 +8,7 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../machine/context.ts';
-import { type Features, featuresOf, newestFormat, rowsFormat } from '../machine/formats.ts';
+import { clientFormat, newestFormat } from '../machine/formats.ts';
 import type { OrderingOptions, ReadOptions, Sent } from './ordering.ts';
 
 /** Calls whose time ends within one such span share their reads, in milliseconds. */
@@ -47,7 +47,7 @@ export class FormatGate {
 
   /** Returns true if this request must `wait` before it is sent. */
   holds(request: Sent): boolean {
-    return this.#parts.group !== undefined && this.#known < rowsFormat && !suitsAnyFormat(request);
+    return this.#parts.group !== undefined && this.#known < clientFormat && !suitsAnyFormat(request);
   }
 
   /** Resolves with what is left of the time. Calls go on in the order in which they came. Rejects like a read. */
@@ -71,13 +71,9 @@ export class FormatGate {
     return { ...(options as Options), timeoutMs: Math.max(1, until - clock.now()) };
   }
 
-  get knownFeatures(): Features {
-    return featuresOf(this.#known);
-  }
-
   async hasFormat(format: number, options: ReadOptions = {}): Promise<boolean> {
     if (this.#known >= format) return true;
-    const { ok } = await this.#parts.ask({ kind: 'storage.ready', ...(format > rowsFormat && { format }) }, options);
+    const { ok } = await this.#parts.ask({ kind: 'storage.ready', format }, options);
     const group = this.#group;
     if (ok && group !== undefined) this.#reached.set(group, Math.max(this.#known, format));
     return ok;
@@ -119,7 +115,7 @@ export class FormatGate {
     const { clock } = this.#parts;
     const leftMs = (): number => Math.max(1, Math.round(until - clock.now()));
     let consistency: ReadOptions['consistency'] = 'local';
-    for (let pauseMs = 5; !(await this.hasFormat(rowsFormat, { consistency, timeoutMs: leftMs() })); ) {
+    for (let pauseMs = 5; !(await this.hasFormat(clientFormat, { consistency, timeoutMs: leftMs() })); ) {
       if (this.#waiting.size === 0) return;
       if (leftMs() <= 2 * pauseMs) throw notConverted();
       await pause(clock, pauseMs);

@@ -12,7 +12,6 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import type { Answer } from '../machine/context.ts';
-import { sessionsFormat } from '../machine/formats.ts';
 import { maxCommandBytes } from '../machine/limits.ts';
 import { maxChanges, maxEnded } from '../machine/sessions.ts';
 import { answerIn, parseReply, unwrap } from './answers.ts';
@@ -65,7 +64,6 @@ interface SessionParts {
 export class Sessions {
   readonly #parts: SessionParts;
   readonly #open = new Map<number, Session>();
-  readonly #group = { hasSessions: false };
 
   constructor(parts: SessionParts) {
     this.#parts = parts;
@@ -77,7 +75,7 @@ export class Sessions {
     const key = leaseMs + marginMs / leaseMs;
     let session = this.#open.get(key);
     if (session === undefined) {
-      session = new Session(this.#parts, this.#group, holding, () => this.#open.delete(key));
+      session = new Session(this.#parts, holding, () => this.#open.delete(key));
       this.#open.set(key, session);
     }
     return session.add(holding);
@@ -152,7 +150,6 @@ const reply = v.union([
 class Session {
   readonly clock: Clock;
   readonly #parts: SessionParts;
-  readonly #group: { hasSessions: boolean };
   readonly #leaseMs: number;
   readonly #usableMs: number;
   readonly #onClose: () => void;
@@ -169,10 +166,9 @@ class Session {
   #lastRoundAt = Number.NEGATIVE_INFINITY;
   #nextRoundAt = Number.POSITIVE_INFINITY;
 
-  constructor(parts: SessionParts, group: { hasSessions: boolean }, first: Holding, onClose: () => void) {
+  constructor(parts: SessionParts, first: Holding, onClose: () => void) {
     this.clock = parts.clock;
     this.#parts = parts;
-    this.#group = group;
     this.#leaseMs = first.leaseMs;
     this.#usableMs = first.leaseMs - (first.marginMs ?? 0);
     this.#onClose = onClose;
@@ -233,9 +229,7 @@ class Session {
     const renewals = this.#renewalsAt(lease.beganAt);
     this.#plan();
     if (round.signal.aborted) return;
-    const sent = this.#group.hasSessions
-      ? batchesOf(renewals, [...this.#detached]).map((batch) => this.#send(id, batch, round))
-      : [...renewals.map((renewal) => this.#sendAlone(renewal, round)), this.#askForSessions(round)];
+    const sent = batchesOf(renewals, [...this.#detached]).map((batch) => this.#send(id, batch, round));
     const hasMore = await Promise.all(sent.map((one) => one.catch((error: unknown) => this.#fail(error, round))));
     if (round.signal.aborted) return;
     if (hasMore.includes(true)) await this.#renew();
@@ -246,7 +240,7 @@ class Session {
   #renewalsAt(now: number): Renewal[] {
     return [...this.#members.values()].flatMap((member): Renewal[] => {
       const isYoung = member.holding.attaches === true && now - member.lease.beganAt < this.#periodMs / 2;
-      const isAttached = this.#group.hasSessions && (member.attachedTo ?? 0) > 0;
+      const isAttached = (member.attachedTo ?? 0) > 0;
       const command = isAttached || isYoung || member.isOver ? undefined : member.holding.renewal();
       return command === undefined ? [] : [[member, command]];
     });
@@ -285,15 +279,6 @@ class Session {
     return endings.length === maxEnded && round.number === this.#lastRound;
   }
 
-  /** Until all validators know sessions, as during an upgrade, each holding has a command of its own. */
-  async #sendAlone([member, renewal]: Renewal, round: Round): Promise<undefined> {
-    this.#read(member, await this.#parts.client.submit(renewal, round), round);
-  }
-
-  async #askForSessions(round: Round): Promise<undefined> {
-    if (await this.#parts.client.hasFormat(sessionsFormat, round)) this.#group.hasSessions = true;
-  }
-
   /** Returns true if the holding was renewed. */
   #read(member: Member, answer: Answer, { lease }: Round): boolean {
     if (member.isOver) return false;
@@ -312,8 +297,6 @@ class Session {
   #fail(error: unknown, { signal }: Round): undefined {
     if (signal.aborted || isRetryable(error)) return;
     if (isQuorateError(error, 'STOPPED')) for (const member of [...this.#members.values()]) member.lose('stopped');
-    // This node follows another group by now.
-    else if (isQuorateError(error, 'WRONG_VERSION') && this.#group.hasSessions) this.#group.hasSessions = false;
     else this.#parts.onError(error, 'renewing what this node holds');
   }
 }

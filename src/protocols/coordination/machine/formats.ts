@@ -7,7 +7,8 @@
  */
 
 export const newestFormat = 8;
-export const sessionsFormat = 7;
+/** The oldest format that clients speak: that of the last release. Validators only replay the ones before it. */
+export const clientFormat = 7;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */

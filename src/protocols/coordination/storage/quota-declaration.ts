@@ -3,7 +3,6 @@
 import { isQuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { parseReply, unwrap } from '../client/answers.ts';
-import type { OrderingOptions } from '../client/ordering.ts';
 import type { CoordinationTools } from '../client/tools.ts';
 import { leastQuotaBytes, mostQuotaBytes, reserveShare, spareShare } from '../machine/quota.ts';
 import { usageSchema } from '../machine/storage-reducer.ts';
@@ -49,8 +48,6 @@ export interface QuotaSource {
   /** True while a full disk keeps the validator from running. A user's disk quota shows only in this way. */
   readonly hasRunOut: () => boolean;
   readonly f: number;
-  /** Returns true if the group takes a declaration with `room`. */
-  readonly takesRoom: (options: OrderingOptions) => Promise<boolean>;
 }
 
 const noRoom: Room = { freeDiskBytes: 0, memoryBytes: Number.POSITIVE_INFINITY };
@@ -60,7 +57,7 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
   const { client, clock } = tools;
   const { chosenBytes, f } = source;
   const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
-  let [usedBytes, last] = [0, { bytes: 0, isFull: false, knowsRoom: false }];
+  let [usedBytes, last] = [0, { bytes: 0, isFull: false }];
   const readUsage = async (): Promise<void> => {
     const answer = await client.retry((within) => client.query({ kind: 'storage.usage' }, within), persistence);
     usedBytes = parseReply(usageSchema, unwrap(answer)).bytes;
@@ -68,8 +65,7 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
   const cold = (): number => (chosenBytes === undefined && source.coldBytes?.()) || 0;
   let added = 0;
   const look = async (): Promise<void> => {
-    const hasRunOut = source.hasRunOut();
-    const room = hasRunOut ? noRoom : await source.room();
+    const room = source.hasRunOut() ? noRoom : await source.room();
     // The free space no longer shows how much is stored.
     if (cold() > 0) await readUsage();
     const quota = (): number | undefined => {
@@ -84,15 +80,11 @@ export async function declareQuota(tools: CoordinationTools, source: QuotaSource
     const isFull = room !== undefined && room.freeDiskBytes < fullBytes;
     // The first read waits until the group has a quota.
     if (last.bytes === 0) await readUsage();
-    const knowsRoom = await client.retry(source.takesRoom, persistence);
-    // Without `room` the smallest quota counts, also that of a validator which has stopped.
-    if (hasRunOut && !knowsRoom) return;
-    const isSame = isFull === last.isFull && knowsRoom === last.knowsRoom;
-    if (isSame && Math.abs(guess - last.bytes) < (last.bytes - added) * worthDeclaring) return;
+    if (isFull === last.isFull && Math.abs(guess - last.bytes) < (last.bytes - added) * worthDeclaring) return;
     if (chosenBytes === undefined && last.bytes > 0) await readUsage();
-    last = { bytes: quota() ?? guess, isFull, knowsRoom };
-    const more = knowsRoom && { room: { isMeasured: chosenBytes === undefined, isFull, f } };
-    unwrap(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, ...more }, persistence));
+    last = { bytes: quota() ?? guess, isFull };
+    const disk = { isMeasured: chosenBytes === undefined, isFull, f };
+    unwrap(await client.repeat({ kind: 'storage.quota', bytes: last.bytes, room: disk }, persistence));
   };
   try {
     for (; ; await pause(clock, cold() > 0 ? coldLookMs : lookMs, signal)) await look();

@@ -11,7 +11,7 @@ function setUp(format: number) {
   const clock = new ManualClock();
   const world = { group: { format }, hasQuorum: true, sent: [] as string[] };
   const answer = async (bytes: Uint8Array, { consistency }: ReadOptions = {}): Promise<Uint8Array> => {
-    const { kind, format: since = 6 } = (decodePayload(bytes) as { value: unknown }).value as {
+    const { kind, format: since = 7 } = (decodePayload(bytes) as { value: unknown }).value as {
       kind: string;
       format?: number;
     };
@@ -31,16 +31,16 @@ function setUp(format: number) {
 }
 
 test('all calls to a group share one read of its format, and another group is asked again', async () => {
-  const { client, world } = setUp(6);
+  const { client, world } = setUp(7);
   await Promise.all([client.submit({ kind: 'a' }), client.query({ kind: 'b' })]);
   await client.submit({ kind: 'c' });
-  world.group = { format: 6 };
+  world.group = { format: 7 };
   await client.submit({ kind: 'd' });
   expect(world.sent).toEqual(['storage.ready', 'a', 'b', 'c', 'storage.ready', 'd']);
 });
 
-test('calls wait for format 6 and keep their order, while declarations pass', async () => {
-  const { client, world, pass } = setUp(5);
+test('calls wait for format 7 and keep their order, while declarations pass', async () => {
+  const { client, world, pass } = setUp(6);
   const calls = [client.submit({ kind: 'a' })];
   await pass(900);
   calls.push(client.submit({ kind: 'b' }, { timeoutMs: 2_000 }));
@@ -52,7 +52,7 @@ test('calls wait for format 6 and keep their order, while declarations pass', as
 });
 
 test('a call that waits ends with its own timeout or signal, and is not sent', async () => {
-  const { client, world, pass } = setUp(5);
+  const { client, world, pass } = setUp(6);
   const abort = new AbortController();
   const ended: unknown[] = [];
   for (const options of [{}, { timeoutMs: 1_000 }, { signal: abort.signal }]) {
@@ -65,17 +65,17 @@ test('a call that waits ends with its own timeout or signal, and is not sent', a
 });
 
 test('a local read needs no quorum, even as the first call', async () => {
-  const { client, world } = setUp(6);
+  const { client, world } = setUp(7);
   world.hasQuorum = false;
   expect(await client.query({ kind: 'a' }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
 });
 
-test('a command that needs the newest format fails with advice in format 6', async () => {
-  const { client, world } = setUp(6);
-  expect([await client.hasFormat(6), await client.hasFormat(7)]).toEqual([true, false]);
+test('a command that needs the newest format fails with advice in format 7', async () => {
+  const { client, world } = setUp(7);
+  expect([await client.hasFormat(7), await client.hasFormat(8)]).toEqual([true, false]);
   const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
-  await expect(client.submit({ kind: 'a', format: 7 })).rejects.toMatchObject(refusal);
+  await expect(client.submit({ kind: 'a', format: 8 })).rejects.toMatchObject(refusal);
   world.group.format = 8;
-  expect(await client.submit({ kind: 'a', format: 7 })).toMatchObject({ ok: true });
+  expect(await client.submit({ kind: 'a', format: 8 })).toMatchObject({ ok: true });
   expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });

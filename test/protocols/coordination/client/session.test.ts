@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { unwrap } from '../../../../src/protocols/coordination/client/answers.ts';
-import type { MachineStorage } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { OrderedGrants } from '../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { NameClaims } from '../../../../src/protocols/coordination/primitives/names/name-claims.ts';
@@ -16,13 +15,8 @@ import { type Fault, SharedOrder, settle } from '../local-tools.ts';
 
 const leaseMs = 10_000;
 
-function mesh(storage?: MachineStorage) {
-  const order = new SharedOrder(
-    [new GrantReducer(), new TasksReducer(), new NamesReducer()],
-    undefined,
-    undefined,
-    storage,
-  );
+function mesh() {
+  const order = new SharedOrder([new GrantReducer(), new TasksReducer(), new NamesReducer()]);
   const node = () => {
     const tools = order.node();
     const { submit } = tools.ordering;
@@ -168,16 +162,6 @@ it('what ends soon needs no session', async () => {
     await lock.release();
   }
   expect(new Set(a.sent)).toEqual(new Set(['grant.acquire', 'grant.release']));
-});
-
-it('in format 6, each holding is renewed by itself', async () => {
-  const { a, b, pass } = mesh({ format: 6 });
-  const tasks = await holdTasks(a, 3);
-  await pass(leaseMs);
-  a.sent.length = 0;
-  await pass(2 * leaseMs);
-  expect(a.sent).toEqual(range(3 * 8).map(() => 'tasks.renew'));
-  expect([tasks.some(({ signal }) => signal.aborted), await countsOf(b)]).toMatchObject([false, { running: 3 }]);
 });
 
 describe('`sessions.renew`', () => {

@@ -14,11 +14,7 @@ it('is declared at once, again when the free space has changed much, and not whi
   let freeDiskBytes: number | undefined = 30e9;
   const room = async () => (freeDiskBytes ? { freeDiskBytes, memoryBytes: Number.POSITIVE_INFINITY } : undefined);
   const over = new AbortController();
-  const declaring = declareQuota(
-    tools,
-    { chosenBytes: undefined, room, hasRunOut: () => false, f: 0, takesRoom: async () => true },
-    over.signal,
-  );
+  const declaring = declareQuota(tools, { chosenBytes: undefined, room, hasRunOut: () => false, f: 0 }, over.signal);
   const after = async (free: number | undefined) => {
     freeDiskBytes = free;
     await clock.advance(300_000);
@@ -39,7 +35,7 @@ it('grows with cold values far beyond the disk, and still stops those that stay 
   const { tools, clock } = localNode([new MapReducer()]);
   let [cold, freeDiskBytes] = [0, 3_300_000];
   const room = async () => ({ freeDiskBytes, memoryBytes: Number.POSITIVE_INFINITY });
-  const source = { chosenBytes: undefined, room, hasRunOut: () => false, f: 0, takesRoom: async () => true };
+  const source = { chosenBytes: undefined, room, hasRunOut: () => false, f: 0 };
   const over = new AbortController();
   const declaring = declareQuota(tools, { ...source, coldBytes: () => cold }, over.signal);
   const write = async (seed: number) => {

@@ -188,9 +188,9 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
         const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
         for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
           part = firstPart(added, at);
-          const { client, epoch } = this.#tools;
+          const { epoch } = this.#tools;
           await this.#submit(
-            { kind: 'tasks.add', ...this.#fields, tasks: part, ...(client.knownFeatures.taskDelivery && { epoch }) },
+            { kind: 'tasks.add', ...this.#fields, tasks: part, epoch },
             { ...options, lane: `tasks ${this.name}` },
           );
         }

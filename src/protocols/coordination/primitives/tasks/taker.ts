@@ -219,12 +219,9 @@ export class Taker<Input, Result> {
     isFirst: boolean,
     within: OrderingOptions,
   ): Promise<Taken | undefined> {
-    const { client, clock } = this.#tools;
-    const delivered = wait.delivered(clock, request.leaseMs);
+    const delivered = wait.delivered(this.#tools.clock, request.leaseMs);
     if (delivered !== undefined) return { id, records: [recordIn(delivered.task)], lease: delivered.lease };
-    // Once for each group, a worker that waits by `tasks.take` changes to an exchange.
-    const changes = isFirst && wait.joined === undefined && (await client.features(within)).taskDelivery;
-    if (isFirst && !changes && !wait.hasNews) return undefined;
+    if (isFirst && !wait.hasNews) return undefined;
     return this.#ask(id, { ...request, batch: undefined }, wait, within);
   }
 
@@ -245,7 +242,7 @@ export class Taker<Input, Result> {
     within: OrderingOptions,
     isAgain = false,
   ): Promise<Taken | undefined> {
-    const { client, clock, epoch } = this.#tools;
+    const { clock, epoch } = this.#tools;
     const { agent, leaseMs, batch } = request;
     let taken: Taken;
     if (wait !== undefined) wait.joined = undefined;
@@ -254,10 +251,9 @@ export class Taker<Input, Result> {
       const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
       const lease = leaseFromNow(clock, leaseMs);
       const worker = { ...this.#fields, id, agent, fits, leaseMs, epoch };
-      const byExchange = client.knownFeatures.taskDelivery ? wait : undefined;
-      const records = await (batch !== undefined || byExchange !== undefined
-        ? this.#exchange(worker, batch ?? oneTask, lease, byExchange, within)
-        : this.#takeOne({ ...worker, full: true }, request.wait, within));
+      const records = await (batch !== undefined || wait !== undefined
+        ? this.#exchange(worker, batch ?? oneTask, lease, wait, within)
+        : this.#takeOne({ ...worker, full: true }, within));
       taken = { id, records, lease };
     } catch (error) {
       // The results must not wait for as long as a worker does. They stay in the command, which frees their slots.
@@ -270,10 +266,9 @@ export class Taker<Input, Result> {
     return taken;
   }
 
-  async #takeOne(worker: object, wait: boolean, within: OrderingOptions): Promise<TakenRecord[]> {
-    const command = { kind: 'tasks.take', ...worker, waitMs: wait ? maxWaitMs : 0 };
+  async #takeOne(worker: object, within: OrderingOptions): Promise<TakenRecord[]> {
+    const command = { kind: 'tasks.take', ...worker, waitMs: 0 };
     const answer = await this.#tools.client.submit(command, within);
-    if (wait && isFull(answer)) return this.#takeOne(worker, false, within);
     const record = accepted(answer, errorMessages);
     return record === undefined ? [] : [parseReply(taskRecord, record)];
   }

@@ -49,8 +49,8 @@ it('a delivered task has its whole lease and counts its loss; the next worker co
 });
 
 /** A node whose events wait for `deliver`. */
-function rig(format?: number) {
-  const shared = new SharedOrder([new TasksReducer()], undefined, undefined, { format });
+function rig() {
+  const shared = new SharedOrder([new TasksReducer()]);
   const node = shared.node();
   const events: (() => void)[] = [];
   const { subscribe } = node.ordering;
@@ -134,16 +134,4 @@ it('the late event of an earlier task with the same key is no result', async () 
   await (await other.take())?.finish('new');
   await deliver();
   expect(await result).toBe('new');
-});
-
-it('validators in format 6 get none of the new fields', async () => {
-  const { queue, deliver } = rig(6);
-  void queue.work(({ input }) => input);
-  for (const input of [1, 2]) {
-    await settle();
-    const result = queue.result(await queue.add({ input }));
-    await deliver();
-    await deliver();
-    expect(await result).toBe(input);
-  }
 });
