@@ -44,8 +44,8 @@ it.each([
   const working = queue.work(() => 'done', { concurrency, signal: over.signal });
   await settle();
   expect(await states()).toEqual({ done: count });
-  // Each half begins by only taking. At the end, the worker joins the wait list and changes to an exchange.
-  expect(commits.mock.calls.length).toBe(commands + Math.min(concurrency, 2) + 2);
+  // Each half begins by only taking. The last exchange also joins the wait list.
+  expect(commits.mock.calls.length).toBe(commands + Math.min(concurrency, 2));
   expect(timers.mock.calls.length).toBeLessThan(5);
   over.abort();
   await working;
