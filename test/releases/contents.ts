@@ -23,6 +23,8 @@ export const defineLedger = (define: typeof defineStateMachine) =>
 
 export interface Node {
   readonly mesh: Mesh;
+  /** The package, in the node's version. */
+  readonly quorate: typeof import('../../src/index.ts');
   readonly ledger: ReturnType<typeof defineLedger>;
 }
 
@@ -202,15 +204,15 @@ async function checkRows({ mesh: { coordination } }: Node, entries: number): Pro
   }
 }
 
-const largeValue = () => new Uint8Array(createHash('shake256', { outputLength: 8e6 }).digest());
+const largeValue = (outputLength = 8e6) => new Uint8Array(createHash('shake256', { outputLength }).digest());
 
-async function fillValue({ mesh }: Node): Promise<void> {
-  await mesh.coordination.map('values').set('large', largeValue(), longWait);
+async function fillValue({ mesh }: Node, bytes?: number): Promise<void> {
+  await mesh.coordination.map('values').set('large', largeValue(bytes), longWait);
 }
 
-async function checkValue({ mesh }: Node): Promise<void> {
+async function checkValue({ mesh }: Node, bytes?: number): Promise<void> {
   const found = await mesh.coordination.map<Uint8Array>('values').get('large', longWait);
-  assert.equal(Buffer.compare(found?.value ?? new Uint8Array(), largeValue()), 0);
+  assert.equal(Buffer.compare(found?.value ?? new Uint8Array(), largeValue(bytes)), 0);
 }
 
 /** For a hybrid node that reaches no other. */
@@ -251,6 +253,14 @@ const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.st
 async function notUpgraded({ mesh }: Node): Promise<string[]> {
   mesh.health();
   return [...(mesh.coordination.status().notUpgraded ?? [])];
+}
+
+/** Returns once the archive has all that this validator has executed, and the only copy of some value. */
+async function awaitArchive({ mesh }: Node): Promise<void> {
+  await until(() => {
+    const { archive, coldBytes = 0 } = mesh.coordination.status();
+    return archive?.lagMs === 0 && coldBytes > 0;
+  });
 }
 
 const findings = async ({ mesh }: Node) => mesh.health().findings;
@@ -297,6 +307,7 @@ export const contentSteps = {
   afterLoad,
   status,
   notUpgraded,
+  awaitArchive,
   findings,
   members,
 };

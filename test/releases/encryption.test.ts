@@ -17,8 +17,10 @@ test.each(releases)('a directory of %s is encrypted whole, and that release then
   await (stored[`${release}-killed`] as Stored).read({ folder, now }, written);
   expect(filesWith(folder, 'early')).toEqual([]);
 
-  // The first release knows no layouts, and stops at the node's key.
-  const [options, code] = release === 'd54ad5b0' ? [ownDirectory(place), 'KEY_INVALID'] : [{}, 'DATA_DIR_UNUSABLE'];
+  vi.unstubAllEnvs();
+  // The first release knows no layouts, and stops at the node's key. From ca58568b on, they ask for the encryption key.
+  const code = release === 'bfe389bf' || release === '40d65591' ? 'DATA_DIR_UNUSABLE' : 'KEY_INVALID';
+  const options = release === 'd54ad5b0' ? ownDirectory(place) : {};
   const hashes = () =>
     [...filesIn(folder)]
       .filter(([name]) => !/owner|running/.test(name))

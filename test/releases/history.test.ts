@@ -15,7 +15,17 @@ const held = (token: number, from: number, until: number, permits = 1): Fact => 
   until,
   permits,
 });
-const nothing: Remains = { counter: 0, sequence: 0, strong: 0, sleeper: 0, task: [], run: [], topic: [], vote: [] };
+const nothing: Remains = {
+  counter: 0,
+  sequence: 0,
+  strong: 0,
+  sleeper: 0,
+  durable: 0,
+  task: [],
+  run: [],
+  topic: [],
+  vote: [],
+};
 
 test.each<[string, Fact[], Partial<Remains>]>([
   ['counter: 1 was returned twice', [...answered('counter', 1, 0), ...answered('counter', 1, 5)], { counter: 1 }],

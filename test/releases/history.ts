@@ -10,6 +10,7 @@ export const operations = [
   'topic',
   'strong',
   'sleeper',
+  'durable',
   'vote',
   'barrier',
 ] as const;
@@ -45,7 +46,7 @@ interface Held {
 }
 
 /** Operations that add one to a number, and return it. */
-export const counting = ['counter', 'sequence', 'strong', 'sleeper'] as const;
+export const counting = ['counter', 'sequence', 'strong', 'sleeper', 'durable'] as const;
 /** Operations that leave something behind under a key. */
 export const keyed = ['task', 'run', 'topic', 'vote'] as const;
 

@@ -2,10 +2,11 @@
 import { flushCompileCache } from 'node:module';
 import { contentSteps, defineLedger } from './contents.ts';
 import { holdingSteps } from './holdings.ts';
+import { callSteps } from './open-calls.ts';
 import { workloadSteps } from './workload.ts';
 
 /** What a test can ask a node to do. */
-const steps = { ...contentSteps, ...holdingSteps, ...workloadSteps };
+const steps = { ...contentSteps, ...holdingSteps, ...workloadSteps, ...callSteps };
 export type Steps = typeof steps;
 
 const { entry, options, now } = JSON.parse(process.argv[2] ?? '');
@@ -25,7 +26,7 @@ const starting = quorate.createMesh({
 async function run(name: string, argument: never): Promise<unknown> {
   const mesh = await starting;
   if (name === 'stop') return mesh.stop();
-  return steps[name as 'count']({ mesh, ledger }, argument);
+  return steps[name as 'count']({ mesh, ledger, quorate }, argument);
 }
 
 process.on('message', ({ id, name, argument }: { id: number; name: string; argument: never }) => {

@@ -1,11 +1,19 @@
-/** A mesh of the last release is upgraded under load, one node at a time. Nothing is lost, and nothing has two holders. */
+/**
+ * An encrypted and archived mesh of the last release is upgraded under load, one node at a time. Nothing is lost, nothing
+ * has two holders, and the archive restores what was there before and after.
+ */
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { restoreFromArchive } from '../../src/admin.ts';
 import { formats, version } from '../../src/base/version.ts';
+import { defineStateMachine } from '../../src/index.ts';
+import { defineLedger } from './contents.ts';
 import { acknowledgedIn, checkFailures, now, operations, violationsIn } from './history.ts';
 import { hosts } from './hosts.ts';
 import { lastRelease, releasedPackage } from './releases.ts';
-import type { RemoteNode } from './remote-node.ts';
+import { RemoteNode } from './remote-node.ts';
+import { archiveIn, coldBytes, encryptionKey } from './stored.ts';
 
 /** The hosts. `early` is upgraded before the three validators, and `late` after them. */
 const names = ['first', 'second', 'third', 'early', 'late'] as const;
@@ -22,10 +30,13 @@ async function releasedMesh() {
   const ids = await site.ids();
   const idOf = (name: Name) => ids[names.indexOf(name)] as string;
   const coordination = { validators: validators.map(idOf), changes: 'trust' };
+  const archive = archiveIn(site.folder);
   const processes: RemoteNode[] = [];
   const start = (name: Name, release?: string): RemoteNode => {
     const host = names.indexOf(name);
-    processes.push(site.start(host, release, { name, dataDir: site.dataDirOf(host), coordination }));
+    processes.push(
+      site.start(host, release, { name, dataDir: site.dataDirOf(host), coordination, archive, encryptionKey }),
+    );
     return processes.at(-1) as RemoteNode;
   };
   const nodes = Object.fromEntries(names.map((name) => [name, start(name, from)])) as Record<Name, RemoteNode>;
@@ -64,7 +75,26 @@ async function releasedMesh() {
     await Promise.all([allProgress(), allAgree()]);
   }
 
-  return { nodes, idOf, facts, load, allProgress, allAgree, upgrade, [Symbol.asyncDispose]: site[Symbol.asyncDispose] };
+  /** Starts a node of its own from the archive, as of `at` or of its end. */
+  async function restore(at?: number): Promise<RemoteNode> {
+    const folder = join(site.folder, `restored-${at ?? 'latest'}`);
+    const [dataDir, machines] = [join(folder, 'data'), [defineLedger(defineStateMachine)]];
+    const { losses } = await restoreFromArchive(archive.url, dataDir, { at, encryptionKey, machines, full: true });
+    expect(losses).toEqual([]);
+    return new RemoteNode({ state: join(folder, 'state'), options: { dataDir, encryptionKey } });
+  }
+
+  return {
+    nodes,
+    restore,
+    idOf,
+    facts,
+    load,
+    allProgress,
+    allAgree,
+    upgrade,
+    [Symbol.asyncDispose]: site[Symbol.asyncDispose],
+  };
 }
 
 test('a mesh of the last release is upgraded under load, one node at a time', { timeout: 900_000 }, async () => {
@@ -73,9 +103,13 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   const waitedFor = async () => (await nodes.first.call('notUpgraded')).sort();
   await nodes.first.call('fillWork');
   await nodes.second.call('fillRows', 50);
+  await nodes.third.call('fillValue', coldBytes);
+  const ofOldMesh = await nodes.late.call('openCalls', 'old');
+  await nodes.third.call('awaitArchive');
   await Promise.all(names.map(mesh.load));
   const ofOldClient = await nodes.late.call('hold', { tag: 'old', leaseMs: 10_000 });
   await mesh.allProgress();
+  const beforeUpgrade = Date.now();
 
   // A new client among old validators.
   await mesh.upgrade('early', 'stop');
@@ -85,8 +119,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
     Promise.all([nodes.early.call('checkHolder', ofOldClient), nodes.late.call('checkHolder', ofNewClient)]);
   const announced = async (at: Name, of: Name) => (await nodes[at].call('members')).find(({ id }) => id === idOf(of));
   expect(await announced('late', 'early')).toMatchObject({ state: 'alive', version });
-  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.1.0' });
-  expect(await announced('early', 'late')).not.toHaveProperty('commit');
+  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.2.0' });
 
   await mesh.upgrade('first', 'kill');
   await expect.poll(waitedFor).toEqual([idOf('second'), idOf('third')].sort());
@@ -94,8 +127,9 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await mesh.upgrade('second', 'stop');
   await expect.poll(waitedFor).toEqual([idOf('third')]);
   await checkHolders();
+  const ofMixedMesh = await nodes.early.call('openCalls', 'mixed');
 
-  // With the last validator, the group moves to format 7, which that release cannot run.
+  // With the last validator, the group moves to the newest format, which that release cannot run.
   await mesh.upgrade('third', 'kill');
   await expect.poll(waitedFor).toEqual([]);
   const leasesOver = pause(longestLeaseMs + 3_000);
@@ -105,6 +139,8 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   });
   await nodes.third.call('checkRows', 50);
   await nodes.first.call('checkWork');
+  await nodes.first.call('checkValue', coldBytes);
+  await Promise.all([nodes.early.call('finishCalls', ofOldMesh), nodes.late.call('finishCalls', ofMixedMesh)]);
   const afterSwitch = await nodes.late.call('hold', { tag: 'after', leaseMs: 10_000 });
   await nodes.second.call('contend', afterSwitch);
   await leasesOver;
@@ -124,6 +160,19 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await Promise.all(names.map((name) => nodes[name].call('stopWorkload')));
   const keysOf = (operation: 'task' | 'run' | 'vote') =>
     acknowledgedIn(mesh.facts(), operation).map(({ value }) => String(value));
-  const remains = await nodes.late.call('remains', { task: keysOf('task'), run: keysOf('run'), vote: keysOf('vote') });
+  const keys = { task: keysOf('task'), run: keysOf('run'), vote: keysOf('vote') };
+  const remains = await nodes.late.call('remains', keys);
   expect(violationsIn(mesh.facts(), remains)).toEqual([]);
+  await Promise.all(pair.map((name) => nodes[name].stop()));
+  await Promise.all(validators.map((name) => nodes[name].stop()));
+
+  await using earlier = await mesh.restore(beforeUpgrade);
+  await earlier.call('checkRows', 50);
+  await earlier.call('checkValue', coldBytes);
+  await earlier.call('checkWork');
+  await earlier.call('finishCalls', ofOldMesh);
+  await using latest = await mesh.restore();
+  await latest.call('serve');
+  // Reading the sequence has taken a number.
+  expect(await latest.call('remains', keys)).toEqual({ ...remains, sequence: remains.sequence + 1 });
 });

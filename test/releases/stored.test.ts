@@ -3,11 +3,14 @@ import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryFolder } from './folders.ts';
-import { releasedPackage, releases } from './releases.ts';
+import { lastRelease, releasedPackage, releases } from './releases.ts';
 import { RemoteNode } from './remote-node.ts';
 import { ownDirectory, stored } from './stored.ts';
 
-const ofNewest = Object.entries(stored).filter(([, { release }]) => release === releases.at(-1));
+/** `rolling-upgrade.test.ts` lets the release write an encrypted directory and an archive. */
+const ofNewest = Object.entries(stored).filter(
+  ([name, { release }]) => release === lastRelease && /killed|backup/.test(name),
+);
 
 test.each(ofNewest)('%s opens whole', async (_, { release, write, read }) => {
   using place = temporaryFolder();

@@ -6,10 +6,12 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { restoreDataDir } from '../../src/admin.ts';
+import { restoreDataDir, restoreFromArchive } from '../../src/admin.ts';
 import { verifyDecision } from '../../src/certificates.ts';
-import { type Filled, hourMs } from './contents.ts';
+import { defineStateMachine } from '../../src/index.ts';
+import { defineLedger, type Filled, hourMs } from './contents.ts';
 import type { Holdings } from './holdings.ts';
+import type { OpenCalls } from './open-calls.ts';
 import type { Release } from './releases.ts';
 import { type NodeSetup, RemoteNode } from './remote-node.ts';
 
@@ -112,6 +114,41 @@ const backupOf = ({ release, write, read }: Stored): Stored => ({
   },
 });
 
+export const encryptionKey = '5e'.repeat(32);
+/** The size of a value that is large enough to move to the archive. */
+export const coldBytes = 40_000;
+export const archiveIn = (folder: string) => ({ url: join(folder, 'archive'), coldAfterMs: 1_000 });
+
+/** A node whose archive has the only copy of a value. `kept` says whether its directory has survived too. */
+const archived = (kept: 'both' | 'archive', secret: { readonly encryptionKey?: string }): Stored => ({
+  release: 'ca58568b',
+  async write(setup) {
+    await using node = start(setup, { ...secret, archive: archiveIn(setup.folder) });
+    await node.call('fillWork');
+    await node.call('fillValue', coldBytes);
+    const early = await node.call('openCalls', 'early');
+    await node.call('count', 128);
+    const late = await node.call('openCalls', 'late');
+    await node.call('awaitArchive');
+    await node.kill();
+    if (kept === 'archive') rmSync(join(setup.folder, 'state'), { recursive: true });
+    return [early, late];
+  },
+  async read(setup, written: OpenCalls[]) {
+    const archive = archiveIn(setup.folder);
+    const dataDir = kept === 'archive' ? join(setup.folder, 'restored') : undefined;
+    if (dataDir !== undefined) {
+      const machines = [defineLedger(defineStateMachine)];
+      assert.deepEqual((await restoreFromArchive(archive.url, dataDir, { ...secret, machines })).losses, []);
+    }
+    await using node = start(setup, { ...secret, archive, dataDir });
+    assert.equal(await node.call('count', 1), 129);
+    await node.call('checkValue', coldBytes);
+    await node.call('checkWork');
+    for (const calls of written) await node.call('finishCalls', calls);
+  },
+});
+
 export const stored: Readonly<Record<string, Stored>> = {
   'd54ad5b0-killed': {
     release: 'd54ad5b0',
@@ -173,4 +210,9 @@ export const stored: Readonly<Record<string, Stored>> = {
   'bfe389bf-backup': backupOf(byDefault),
   '40d65591-killed': withHoldings,
   '40d65591-backup': backupOf(withHoldings),
+  'ca58568b-killed': { ...withHoldings, release: 'ca58568b' },
+  'ca58568b-backup': backupOf({ ...withHoldings, release: 'ca58568b' }),
+  'ca58568b-encrypted': archived('both', { encryptionKey }),
+  'ca58568b-archive': archived('archive', {}),
+  'ca58568b-encrypted-archive': archived('archive', { encryptionKey }),
 };

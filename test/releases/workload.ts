@@ -1,8 +1,9 @@
-/** A steady load on everything that the validators keep, for a node of 40d65591 or later. `history.ts` checks it. */
+/** A steady load on everything that the validators keep, for a node of ca58568b or later. `history.ts` checks it. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { AgentContext, Mesh } from '../../src/index.ts';
 import { longWait, type Node, until } from './contents.ts';
 import { type Fact, now, type Operation, operations, type Remains } from './history.ts';
+import { hostRefunds } from './open-calls.ts';
 
 const report = (fact: Fact): void => void process.send?.({ fact });
 
@@ -45,7 +46,20 @@ const stopping = new AbortController();
 let running: Promise<unknown> | undefined;
 
 /** Hosts the agents, and works on the tasks and runs. */
-function serve(mesh: Mesh): void {
+async function serve(node: Node): Promise<void> {
+  const { mesh, quorate } = node;
+  hostRefunds(node);
+  mesh.agents.define(
+    'durable',
+    ({ state }) => ({
+      add: quorate.durable(async (flow) => {
+        await flow.step('work', (step) => use(`call ${flow.id}`, step));
+        return ++state.sum;
+      }),
+      get: quorate.durable(() => state.sum),
+    }),
+    { idleMs: 300, initialState: { sum: 0 } },
+  );
   mesh.agents.define('strong', tally, { consistency: 'strong', concurrency: 1 });
   mesh.agents.define('sleeper', tally, { idleMs: 300, concurrency: 1 });
   mesh.workflows.define('two-steps', async (flow) => {
@@ -82,6 +96,7 @@ function clientOf(
         .then(() => key),
     strong: () => tallyOf(mesh, 'strong').add(undefined, longWait),
     sleeper: () => tallyOf(mesh, 'sleeper').add(undefined, longWait),
+    durable: () => tallyOf(mesh, 'durable').add(undefined, longWait),
     async vote(id) {
       const participants = mesh.registry
         .query({ capabilities: 'voting' })
@@ -103,8 +118,9 @@ function clientOf(
 }
 
 /** Repeats every operation until `stopWorkload`. The nodes that `pair` names meet at a barrier. */
-async function startWorkload({ mesh }: Node, { by, pair }: { by: string; pair: readonly string[] }): Promise<void> {
-  serve(mesh);
+async function startWorkload(node: Node, { by, pair }: { by: string; pair: readonly string[] }): Promise<void> {
+  const { mesh } = node;
+  await serve(node);
   const voter = `voter-${process.pid}`;
   await mesh.registry.register(voter, () => null, { capabilities: ['voting'] });
   mesh.coordination.voter(voter, () => ({ accept: true }));
@@ -155,6 +171,7 @@ async function remains(
     sequence: (await coordination.sequence('load').next(longWait)) - 1,
     strong: await tallyOf(mesh, 'strong').get(undefined, longWait),
     sleeper: await tallyOf(mesh, 'sleeper').get(undefined, longWait),
+    durable: await tallyOf(mesh, 'durable').get(undefined, longWait),
     task: await found(acknowledged.task, (key) => coordination.tasks('load').result(key, longWait)),
     run: await found(acknowledged.run, (id) => mesh.workflows.get(id).result(longWait)),
     vote: await found(acknowledged.vote, async (id) => (await coordination.decision(id, longWait)).value),
@@ -162,4 +179,4 @@ async function remains(
   };
 }
 
-export const workloadSteps = { startWorkload, stopWorkload, remains };
+export const workloadSteps = { serve, startWorkload, stopWorkload, remains };
