@@ -1,6 +1,6 @@
 /**
  * Keeps clients of HTTP and MCP away from what the mesh keeps for itself: its queues, maps, locks, streams, schedules
- * and agents. The command line is the operator's, and reaches them.
+ * and agents. The command line is the operator's, and reaches them. The node's own token reaches scheduled calls.
  */
 import { QuorateError } from '../base/errors.ts';
 import { isNodeId } from '../base/identity/node-id.ts';
@@ -33,6 +33,20 @@ export function refuseInternal(input: Readonly<Record<string, unknown>>): void {
   }
 }
 
+/** The operations that find and retry the calls of alarms and schedules, each with the field that names those. */
+const forCalls: Readonly<Record<string, string>> = {
+  'tasks list': 'queue',
+  'tasks get': 'queue',
+  'tasks retry': 'queue',
+  'schedules list': 'prefix',
+  'schedules show': 'name',
+};
+
+function isAboutCalls({ name }: Operation, input: Input<Fields>): boolean {
+  const given = input[forCalls[name] ?? ''];
+  return typeof given === 'string' && /^quorate\/(alarms|schedules)(\/|$)/.test(given);
+}
+
 /** Returns the operation as clients get it: it takes no internal name, selects no such agent, and lists none. */
 export function withoutInternals(operation: Operation): Operation {
   const isList = operation.name.endsWith(' list');
@@ -41,10 +55,15 @@ export function withoutInternals(operation: Operation): Operation {
   return {
     ...operation,
     check(input) {
-      refuseInternal(input);
+      if (!isAboutCalls(operation, input)) refuseInternal(input);
       operation.check?.(input);
     },
     run(mesh, input, context) {
+      if (isAboutCalls(operation, input)) {
+        // Only the context tells a client with a grant from the holder of the node's token.
+        if (context.client !== undefined) refuseInternal(input);
+        return operation.run(mesh, input, context);
+      }
       const answer = operation.run(mesh, narrowed(mesh, operation, input), context);
       if (!isList || !(answer instanceof Promise)) return answer;
       return answer.then((all) => (Array.isArray(all) ? all.filter(isShown) : all));

@@ -25,7 +25,7 @@ export function apiSite(at: ListenAddress, mesh: Mesh, { tokenFile: given, piped
   const fromEnvironment = process.env[variable]?.trim() ?? '';
   const tokenFile = given ?? (fromEnvironment === '' ? ownTokenFile(mesh.status().dataDir) : undefined);
   const token = piped?.trim() ?? (tokenFile === undefined ? fromEnvironment : readToken(tokenFile));
-  const answer = httpHandler(mesh, { ...options, token, prefix: '' });
+  const answer = httpHandler(mesh, { ...options, token, prefix: '', trailingSlash: true });
   const api = { path: '/v1', tokenIn: piped === undefined ? (tokenFile ?? `$${variable}`) : 'standard input' };
   const sockets = serveClients(mesh, { token, admin: options.admin, onError: options.onError });
   return { at, api, sockets, maxConnections, routes: { '/v1/': { answer, guardsItself: true } } };

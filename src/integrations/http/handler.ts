@@ -73,8 +73,10 @@ class Api {
     const client = await authenticate(this.#mesh, request.headers.get('authorization'), this.#settings.token);
     const admin = this.#settings.admin && client === undefined;
     const url = new URL(request.url);
-    const { prefix, path } = splitPath(url.pathname, this.#settings.prefix);
-    if (/[^/]\/$/.test(path)) return withoutSlash(url);
+    const { prefix: known, trailingSlash = known === undefined } = this.#settings;
+    const { prefix, path: given } = splitPath(url.pathname, known);
+    const path = given.replace(/(?<=[^/])\/$/, '');
+    if (path !== given && !trailingSlash) return withoutSlash(url);
     const permit = this.#limits.enter(client && fairnessOf(this.#mesh).enter(client, 'openRequests'));
     let operation: Operation | undefined;
     const describe = (error: unknown): Problem => problemFor(client, operation, error);

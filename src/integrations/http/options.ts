@@ -15,6 +15,8 @@ export interface HttpOptions {
    * path. Default: any prefix.
    */
   readonly prefix?: string | undefined;
+  /** Whether a route is also served with a slash at its end, instead of a redirect. Default: true without `prefix`. */
+  readonly trailingSlash?: boolean | undefined;
   /** Whether clients may also administer the mesh, for example change its validators. Default false. */
   readonly admin?: boolean | undefined;
   /** The origins whose pages may use the API, such as `https://app.example`. Default: none. */
@@ -39,7 +41,8 @@ export interface HttpOptions {
 }
 
 type Filled = { readonly [Name in keyof HttpOptions]-?: Exclude<HttpOptions[Name], undefined> };
-export type Settings = Omit<Filled, 'prefix' | 'token'> & Pick<HttpOptions, 'prefix' | 'token'>;
+type Unfilled = 'prefix' | 'token' | 'trailingSlash';
+export type Settings = Omit<Filled, Unfilled> & Pick<HttpOptions, Unfilled>;
 
 const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
 const aPrefix = "must be a path such as /mesh, without a slash at its end, or ''";
@@ -51,6 +54,7 @@ export const entries = {
   // A variable that is not set is a mistake.
   token: v.exactOptional(v.pipe(v.string(secret), v.regex(/^[!-~]{16,}$/, secret))),
   prefix: v.optional(v.pipe(v.string(aPrefix), v.regex(/^(\/[^/?#\s]+)*$/, aPrefix))),
+  trailingSlash: v.optional(v.boolean('must be true or false')),
   admin: v.optional(v.boolean('must be true or false'), false),
   origins: v.optional(
     v.array(

@@ -92,6 +92,11 @@ describe('paths', () => {
     }
   });
 
+  it('may end with one slash', async () => {
+    expect([await statusAt('/v1/agents/list/'), await statusAt('/v1/agents/list//')]).toEqual([200, 404]);
+    expect(await statusAt('/v1/agents/list/', { prefix: '', trailingSlash: true })).toBe(200);
+  });
+
   it('have one spelling below a known prefix', async () => {
     const at = (path: string) => statusAt(path, { prefix: '/mesh' });
     expect(await at('/mesh/v1/agents/list')).toBe(200);
@@ -126,6 +131,7 @@ describe("the mesh's own names", () => {
       );
       for (const field of naming.filter((name) => name in properties)) {
         for (const name of ['quorate/alarms', 'zone/eu/quorate/http/keys', `outbox/${mesh.id}`]) {
+          if (name === 'quorate/alarms' && /tasks\/(list|get|retry)$|schedules\/show$/.test(path)) continue;
           const { body } = await api.ask(path.slice('/v1/'.length), { ...valid, [field]: name });
           expect([path, body.data.fields]).toEqual([path, { [field]: expect.stringContaining("mesh's own") }]);
           tried += 1;
@@ -135,6 +141,22 @@ describe("the mesh's own names", () => {
     expect(tried).toBeGreaterThan(200);
     await api.ok('map/set', { map: 'outbox/mail', key: 'quorate/a', value: 'quorate/b' });
     expect(await api.ok('map/list', { map: 'outbox/mail', prefix: 'quorate/' })).toHaveLength(1);
+  });
+
+  it("let the node's token list and retry the calls of alarms, and no grant", async () => {
+    const api = await apiOf(mesh);
+    const queue = 'quorate/alarms';
+    const calls = mesh.coordination.tasks(queue);
+    await calls.add({ key: 'ring', input: 1, attempts: 1 });
+    await (await calls.take())?.fail(new Error('no luck'));
+    expect(await api.ok('tasks/list', { queue })).toMatchObject([{ key: 'ring', state: 'failed' }]);
+    await api.ok('tasks/retry', { queue, key: 'ring' });
+    expect((await calls.get('ring'))?.state).toBe('ready');
+    const granted = await mesh.access.grant({ subject: 'ada', tasks: [{ prefix: '', can: ['manage'] }] });
+    const headers = { authorization: `Bearer ${granted}` };
+    const list = (name: string) =>
+      httpHandler(mesh)(new Request(`http://localhost/v1/tasks/list?queue=${name}`, { headers }));
+    expect([(await list('mail')).status, (await list(queue)).status]).toEqual([200, 400]);
   });
 
   it('are not listed, and no criteria select them', async () => {
