@@ -2,10 +2,14 @@
 import type { Value } from '../base/value.ts';
 import { isMeantAsJson, jsonFault } from './json-faults.ts';
 import { readValue, writeValue } from './json-form.ts';
+import { wantsPlainJson, writePlain } from './plain-json.ts';
+
+/** Reads JSON that a person or a script has typed. Throws like `readValue`. */
+export const fromJson = (text: string): Value => (wantsPlainJson() ? JSON.parse(text) : readValue(text));
 
 /** Writes a value so that it is safe to print. */
 export function toJson(value: unknown, indent?: number): string {
-  const text = writeValue(value, indent);
+  const text = (wantsPlainJson() ? writePlain : writeValue)(value, indent);
   // JSON escapes only some terminal control characters. Escaping the others does not change the value.
   return text.replace(/[\u007f-\u009f\u2028\u2029\p{Cf}]/gu, escaped);
 }
@@ -22,7 +26,7 @@ function escaped(character: string): string {
  */
 export function parseMessage(typed: string): { readonly value: Value } | undefined {
   try {
-    return { value: readValue(typed) };
+    return { value: fromJson(typed) };
   } catch (error) {
     // Plain text can fail the measuring too, with its brackets.
     if (!(error instanceof SyntaxError) && jsonFault(typed) === undefined) throw error;

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import fc from 'fast-check';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { serveControl } from '../../src/admin.ts';
 import { decodeLines } from '../../src/base/encoding/text.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
@@ -260,6 +260,22 @@ describe('values that JSON lacks', () => {
     const { out } = await run('map', 'get', 'copies', 'first', '--json');
     await run('map', 'set', 'copies', 'second', JSON.stringify(JSON.parse(out).value));
     expect((await map.get('second'))?.value).toEqual((await map.get('first'))?.value);
+  });
+
+  it('have plain dates, and are read without tags, with QUORATE_JSON=plain', async () => {
+    vi.stubEnv('QUORATE_JSON', 'plain');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const map = mesh.coordination.map('plain');
+    await map.set('printed', value);
+    expect(JSON.parse((await run('map', 'get', 'plain', 'printed', '--json')).out).value).toEqual({
+      bytes: { $bytes: 'AQ==' },
+      id: { $bigint: '5' },
+      map: { $map: [[1, 2]] },
+      at: '1970-01-01T00:00:00.000Z',
+      most: null,
+    });
+    await run('map', 'set', 'plain', 'typed', '{"$date":"tomorrow"}');
+    expect((await map.get('typed'))?.value).toEqual({ $date: 'tomorrow' });
   });
 
   it('keep all digits in each line, and a broken tag names its line', async () => {

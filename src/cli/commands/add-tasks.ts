@@ -6,9 +6,8 @@ import { randomBytes } from 'node:crypto';
 import { type ErrorCode, isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { argument, json as jsonOrText, option, text, wholeFrom } from '../../control/field.ts';
-import { toJson } from '../../control/json.ts';
+import { fromJson, toJson } from '../../control/json.ts';
 import { jsonFault } from '../../control/json-faults.ts';
-import { readValue } from '../../control/json-form.ts';
 import type { Operation } from '../../control/operation.ts';
 import { quote } from '../../control/shell/join-line.ts';
 import { readable } from '../../control/shell/readable.ts';
@@ -136,7 +135,7 @@ async function* batchesOf(
       number += 1;
       if (number < fromLine || line.trim() === '') continue;
       try {
-        batch.push({ number, input: readValue(line) });
+        batch.push({ number, input: fromJson(line) });
       } catch (error) {
         if (batch.length > 0) yield batch;
         if (isQuorateError(error)) throw refusedLine(number, error);

@@ -10,8 +10,7 @@ import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
-import { toJson } from '../../control/json.ts';
-import { readValue } from '../../control/json-form.ts';
+import { readValue, writeValue } from '../../control/json-form.ts';
 import { ask, isReading } from '../../control/operations.ts';
 import type { Mesh } from '../../index.ts';
 import type { ListenAddress, Site } from './sites.ts';
@@ -102,7 +101,7 @@ async function answerTo(
   async function* events(): AsyncGenerator<Uint8Array, void> {
     streams.open += 1;
     const encoder = new TextEncoder();
-    const event = (data: unknown): Uint8Array => encoder.encode(`data: ${toJson(data)}\n\n`);
+    const event = (data: unknown): Uint8Array => encoder.encode(`data: ${writeValue(data)}\n\n`);
     try {
       for await (const answer of ask(mesh, operation, input, { facts, signal })) yield event({ answer });
       yield event({ end: true });

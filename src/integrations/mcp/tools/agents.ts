@@ -5,6 +5,7 @@ import { maxDepth } from '../../../base/value.ts';
 import { isInternal, refuseInternal } from '../../../control/internal-names.ts';
 import { plainValue } from '../../../control/json.ts';
 import { untagged } from '../../../control/json-form.ts';
+import { wantsPlainJson } from '../../../control/plain-json.ts';
 import { typeOf } from '../../../control/schema-text.ts';
 import { few } from '../../../control/text.ts';
 import type { AgentRecord } from '../../../index.ts';
@@ -42,7 +43,12 @@ export const agents = {
     async run(session, { agent, message, method }, signal) {
       refuseRounded(message);
       const named = method === undefined ? {} : { method };
-      const call = { agent, message: untagged(message), timeoutMs: longestWaitMs, ...named };
+      const call = {
+        agent,
+        message: wantsPlainJson() ? (message as Value) : untagged(message),
+        timeoutMs: longestWaitMs,
+        ...named,
+      };
       refuseInternal(call);
       return plainValue(await session.ask('call', call, signal));
     },
