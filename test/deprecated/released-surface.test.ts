@@ -13,6 +13,8 @@ import { typesOf } from '../releases/surface/types.ts';
 
 /** One object that is both a promise and iterable. The comparison knows only alternatives; see deprecated.test.ts. */
 const entries = '@StrongMap .entries ()';
+/** It is optional and `any`, which the record cannot express: one program may omit it, and another may call it. */
+const replay = '@Flow .replay';
 
 /** The differences that stay. CHANGELOG.md or docs/contributing/compatibility.md names each that shows. */
 const accepted: Readonly<Record<string, readonly string[]>> = {
@@ -32,9 +34,9 @@ const accepted: Readonly<Record<string, readonly string[]>> = {
     'quorate/conformance type:ProposalSubject',
   ],
   bfe389bf: [entries],
+  ca58568b: [replay],
   '40d65591': [
-    // A workflow gets its flow from the package, and passes it on.
-    '@Flow .replay',
+    replay,
     // Only `durable` can make the argument of a `DurableRunner`.
     '@Steps .answer',
     '@Steps .isEarlierTurn',

@@ -15,6 +15,7 @@ import * as v from 'valibot';
 import { checkCall, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
+import { agentLike } from './agent-copy.ts';
 import { approvals, type Policy } from './approvals.ts';
 import { MeshToolSet } from './mesh-tools.ts';
 import { modelSteps, replayedAbort } from './model-steps.ts';
@@ -72,7 +73,8 @@ interface Settings {
  * **Replays.** The journal stores the model's answers, tool calls, approval rules that are functions, `repairToolCall`
  * and downloads, but not the bodies of requests and responses. Callbacks such as `onStepEnd`, `prepareStep`, `stopWhen`
  * and `toModelOutput` run again. `performance` and the ids of approvals differ on a replay. Do not steer a durable
- * loop. The copy of an agent has the methods and fields of its subclass, but not the `#private` ones.
+ * loop. The copy of an agent has the methods and fields of its subclass, but not the `#private` ones. An override that
+ * needs those, such as of `generate`, is left out, so call `durable` on the settings and construct the subclass from them.
  *
  * **Tools.** A tool's `abortSignal` aborts with its step. Dates, bytes, URLs, maps and sets in its output are restored,
  * and other classes come back as their JSON. Tools without `execute`, and those that the provider runs, end the loop
@@ -131,13 +133,6 @@ export function durableTurn<Given extends { readonly model: LanguageModel }>(
 ): Given {
   check(options);
   return inSteps(new Steps(flow), given, options, true) as Given;
-}
-
-/** Keeps the methods and fields of a subclass, whose constructor may take anything. */
-function agentLike(given: object, settings: Settings): object {
-  const agent = new ToolLoopAgent(settings as never);
-  const fields = { ...Object.getOwnPropertyDescriptors(given), ...Object.getOwnPropertyDescriptors(agent) };
-  return Object.setPrototypeOf(Object.defineProperties(agent, fields), Object.getPrototypeOf(given));
 }
 
 /** Looks up a model that is given by its id, as the SDK does. */

@@ -32,13 +32,14 @@ export async function withRetries<T>(
   maxRetries: number,
   signal: AbortSignal | undefined,
   attempt: () => Promise<T>,
+  mayRetry: (error: unknown) => boolean = isRetryable,
 ): Promise<T> {
   for (const errors: unknown[] = []; ; ) {
     try {
       return await attempt();
     } catch (error) {
       errors.push(error);
-      if (maxRetries === 0 || !isRetryable(error)) throw error;
+      if (maxRetries === 0 || !mayRetry(error)) throw error;
       if (errors.length > maxRetries) {
         // The SDK does not retry this error, so its retries never multiply ours.
         const message = `The model call failed ${errors.length} times, at last with: ${messageOf(error)}`;

@@ -95,7 +95,10 @@ async function stream(steps: Steps, maxRetries: number, model: Model, params: Pa
     opened.resolve(head);
   };
   /** After an abort the code has gone on, and reads no more. */
-  const takeBack = (): Promise<never> | undefined => (params.abortSignal?.aborted ? undefined : flow.replay());
+  const takeBack = (): Promise<never> | undefined => (params.abortSignal?.aborted ? undefined : flow.replay?.());
+  /** A flow without `replay` cannot take text back, so another attempt would double it. */
+  const mayRetry = (error: unknown): boolean =>
+    isRetryable(error) && (flow.replay !== undefined || !hasBrokenOff(error));
   let breaking: Recording['broken'];
   const attempt = async (): Promise<void> => {
     const listener: Listener = { sent: 0, isStale: false, open: (head) => open(head, 'live'), live };
@@ -103,13 +106,15 @@ async function stream(steps: Steps, maxRetries: number, model: Model, params: Pa
     const [{ status }] = await Promise.allSettled([recording]);
     if (listener.isStale || (status === 'rejected' && listener.sent > 0)) await takeBack();
     const { head, parts, broken } = await recording;
+    if (listener.isStale && flow.replay === undefined)
+      throw new Error("The model's answer began again, and this flow cannot take back its start. Give it 'replay'.");
     open(head, 'journal');
     const early = earlyBreakIn(parts, broken);
     if (early !== undefined && maxRetries > 0 && isRetryable(early.error)) throw early.error;
     for (const part of parts.slice(listener.sent)) live.push(part);
     breaking = broken;
   };
-  const ended = withRetries(flow, maxRetries, params.abortSignal, attempt).catch(async (error: unknown) => {
+  const ended = withRetries(flow, maxRetries, params.abortSignal, attempt, mayRetry).catch(async (error: unknown) => {
     if (openedBy === 'live') await takeBack();
     if (openedBy === undefined) opened.reject(error);
     else live.push({ type: 'error', error });

@@ -76,7 +76,9 @@ class ModelCalls implements Model {
         return yield* this.#stream(request, progress);
       } catch (error) {
         const failure = failureOf(error);
-        if (!isRetried(request, failure, retries)) {
+        // A flow without `replay` cannot take events back, so another attempt would double them.
+        const wouldDouble = failure?.hasStreamed === true && this.#steps.flow.replay === undefined;
+        if (wouldDouble || !isRetried(request, failure, retries)) {
           // The SDK retries only a stream that has had no event.
           if (failure?.hasStreamed === true && !progress.hasStreamed) yield { type: 'response_started' };
           throw error;

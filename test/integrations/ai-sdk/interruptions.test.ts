@@ -66,6 +66,12 @@ async function simulated<T>(code: (flow: Flow) => Promise<T>) {
 }
 
 describe('a stream that breaks off', () => {
+  it('ends with its error in a flow without replay', async () => {
+    const model = streaming([...half, new TypeError('terminated')], whole);
+    const outcome = await simulated(({ replay: _, ...own }) => read(durable(own, { ...base, model })).catch(String));
+    expect(outcome).toEqual({ result: expect.stringContaining('terminated'), steps: ['model failed'] });
+  });
+
   it.each<[string, (Part | Error)[]]>([
     ['throws', [...half, new TypeError('terminated')]],
     ['cannot be read after status 200', [...half, failure(200)]],

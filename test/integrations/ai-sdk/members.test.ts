@@ -149,3 +149,25 @@ it('keeps the methods and fields of a subclass of ToolLoopAgent', async () => {
   const { result, names } = await replayed((flow) => durable(flow, agent).ask());
   expect([result, names]).toEqual(['Hello, Ada', ['model']]);
 });
+
+it('leaves out the overrides that need the private members of a subclass', async () => {
+  class Counting extends ToolLoopAgent {
+    #calls = 0;
+    count() {
+      return ++this.#calls;
+    }
+    override generate(...given: Parameters<ToolLoopAgent['generate']>) {
+      this.count();
+      return super.generate(...given);
+    }
+    override get id() {
+      return 'counting';
+    }
+  }
+  const agent = new Counting({ model: scripted(() => says('Ada')) });
+  const { result, names } = await replayed(async (flow) => {
+    const copy = durable(flow, agent);
+    return [copy.id, (await copy.generate({ prompt: 'Go.' })).text];
+  });
+  expect([result, names]).toEqual([['counting', 'Ada'], ['model']]);
+});

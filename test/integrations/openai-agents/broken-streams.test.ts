@@ -60,6 +60,12 @@ it.each<[string, Answer]>([
   expect(pay).not.toHaveBeenCalled();
 });
 
+it('fails with the error of the stream in a flow without replay', async () => {
+  const { agent } = await served([ends, whole]);
+  const { result, steps } = await replayed(({ replay: _, ...own }) => read(agent)(own));
+  expect([String(result), modelStates(steps)]).toEqual([expect.stringMatching(/without a finish_reason/), ['failed']]);
+});
+
 it('goes on retrying while the server is not back', async () => {
   const { result, steps } = await replayed(read((await served([ends, down, whole])).agent));
   expect([result[1], ...modelStates(steps)]).toEqual(['Hello', 'failed', 'failed', 'done']);
