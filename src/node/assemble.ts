@@ -22,6 +22,7 @@ import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { stacksTo } from '../base/reporting/log.ts';
+import { warnOnce } from '../base/reporting/warn-once.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
 import type { StoreName } from '../crdt/feeds/feeds.ts';
@@ -205,6 +206,7 @@ export async function assemble<Custom>(
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
   const workflows = new MeshWorkflows(coordination.tools, (text) => of('coordination').options.logger.warn(text));
+  const warn = warnOnce(of('coordination').options.logger);
   const supervised =
     options.replicate === 'zone'
       ? noAgents()
@@ -213,7 +215,7 @@ export async function assemble<Custom>(
           messaging,
           membership,
           infrastructure,
-          alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent)),
+          alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent), warn),
           streams,
           documents: archive.resources,
           workflows,
@@ -294,7 +296,7 @@ export async function assemble<Custom>(
     alarmsFailing: () => scheduleDriver.failingAlarms,
     agentsHeld: () => platform.resumption?.warning,
     workflows,
-    schedules: new MeshSchedules(coordination.tools),
+    schedules: new MeshSchedules(coordination.tools, warn),
     streams,
     outbox,
     documents,

@@ -27,6 +27,11 @@ export type AlarmOptions = AlarmTiming & {
   readonly input?: unknown;
   /** How long the call may take, with its wait in the mailbox. Default 900,000: a quarter of an hour. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Gives a call up when its method throws at this attempt or a later one. An agent without a host is still awaited.
+   * Default: the call is retried until it succeeds.
+   */
+  readonly attempts?: number | undefined;
 };
 
 /** An alarm that has yet to ring. One that was set with `delayMs` has `at`. */

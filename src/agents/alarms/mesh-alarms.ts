@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../base/value.ts';
 import { parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
@@ -31,6 +32,7 @@ const fields = v.object({
   delayMs: v.optional(
     v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxAlarmDelayMs)),
   ),
+  attempts: v.optional(wholeFrom(1, maxAttempts)),
   ...{ at: later, everyMs: later, cron: later, timeZone: later, method: later, input: later, timeoutMs: later },
 });
 const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
@@ -38,9 +40,11 @@ const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
 export class MeshAlarms {
   readonly #tools: CoordinationTools;
   readonly #schedules: MeshSchedules;
+  readonly #warn: Warn;
   readonly #isCallable: (agent: AgentId) => boolean;
 
-  constructor(tools: CoordinationTools, isCallable: (agent: AgentId) => boolean) {
+  constructor(tools: CoordinationTools, isCallable: (agent: AgentId) => boolean, warn: Warn) {
+    this.#warn = warn;
     this.#isCallable = isCallable;
     this.#tools = tools;
     this.#schedules = new MeshSchedules(tools);
@@ -69,7 +73,7 @@ export class MeshAlarms {
     if (one === undefined)
       throw invalid(`${subject} cannot be set`, { delayMs: 'or at or everyMs or cron must be given' });
     if (two !== undefined) throw invalid(`${subject} cannot be set`, { [two]: `cannot be combined with ${one}` });
-    const { delayMs, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
+    const { delayMs, attempts: lastThrow, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
     const definition = {
       ...rest,
       // The validators put the real time in its place, so that this machine's clock does not matter.
@@ -80,7 +84,7 @@ export class MeshAlarms {
     } as ScheduleDefinition;
     // A factory that sets an alarm at each wake must not recall the very call that has woken it.
     const recalls = this.#isCallable(owner.id);
-    const stored = await storedForm(subject, definition, this.#tools.clock.wallNow());
+    const stored = await storedForm(subject, definition, this.#tools.clock.wallNow(), { warn: this.#warn, lastThrow });
     await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, recalls, options);
   }
 

@@ -27,6 +27,8 @@ const callSchema = v.object({
   method: v.optional(v.string()),
   timeoutMs: v.optional(v.number()),
   message: v.optional(v.unknown()),
+  /** From this attempt on, an alarm whose handler throws is given up. */
+  lastThrow: v.optional(v.number()),
 });
 /** The input of a task in `callsQueue` or `alarmsQueue`. */
 export type Call = v.InferOutput<typeof callSchema>;
@@ -169,7 +171,7 @@ export class AgentCaller {
   }
 
   async #call(task: Task): Promise<undefined> {
-    const { agent, method, timeoutMs, message } = v.parse(callSchema, task.input);
+    const { agent, method, timeoutMs, message, lastThrow } = v.parse(callSchema, task.input);
     const given = { ...(method !== undefined && { method }), ...(timeoutMs !== undefined && { timeoutMs }) };
     // The handler of an alarm may throw only because its agent moves, so it runs again. A key would repeat its answer.
     const isAlarm = this.#queue === alarmsQueue;
@@ -191,7 +193,7 @@ export class AgentCaller {
         reply === runIdOf(agent, method?.replace(/\.start$/, '') ?? '', senderOfAlarm(task.key));
       if (isRun) await followCall(this.#parts.tools.client, task.key, reply);
     } catch (error) {
-      if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method }, error);
+      if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method, lastThrow }, error);
       else if (isQuorateError(error, 'HANDLER_FAILED')) await task.fail(error, { retry: false });
       else throw error;
     } finally {
@@ -202,11 +204,13 @@ export class AgentCaller {
     return undefined;
   }
 
-  async #failAlarm(task: Task, call: Pick<Call, 'agent' | 'method'>, error: unknown): Promise<void> {
+  async #failAlarm(task: Task, { lastThrow = Number.POSITIVE_INFINITY, ...call }: Call, error: unknown): Promise<void> {
     const { logger, coordination } = this.#parts;
     const warn = (what: string): void => logger.warn(`An alarm of '${call.agent}' ${what}. ${messageOf(error)}`, call);
-    const isFinal = isNonRetryable(error);
-    if (isFinal) warn('has failed with an error that forbids another attempt');
+    const isSpent = isQuorateError(error, 'HANDLER_FAILED') && task.failures + 1 >= lastThrow;
+    const isFinal = isSpent || isNonRetryable(error);
+    if (isSpent) warn('is given up');
+    else if (isFinal) warn('has failed with an error that forbids another attempt');
     else if (task.failures + 1 === quickAttempts) warn('keeps failing');
     const retry = !isFinal && !(isQuorateError(error, 'HANDLER_FAILED') && (await this.#isOvertaken(task)));
     await task.fail(error, { retry });

@@ -8,6 +8,8 @@ export interface Respelling {
   readonly why: string;
   /** The options that say the same. */
   readonly write: string;
+  /** The expression may be valid here, but then certainly means something else. */
+  readonly isMisread?: boolean;
 }
 
 const weekdays = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
@@ -39,11 +41,11 @@ export function respell(expression: string): Respelling | undefined {
     const fields = ['0', ...given];
     const named = withRanges(withWeekdayNames(fields, 1));
     const write = options(named[6] === '*' ? named.slice(1, 6) : named);
-    return { why: 'ends with a year, as in AWS, but six fields begin with the second', write };
+    return { why: 'ends with a year, as in AWS, but six fields begin with the second', write, isMisread: true };
   }
   if (given.length >= 6 && given[3] === '?' && isNumberedFromOne(given[weekdayField] ?? '')) {
     const [quartz, others] = [1, 0].map((sunday) => options(withRanges(withWeekdayNames(given, sunday))));
-    const why = 'has weekdays as numbers, and Sunday is 1 in Quartz but 0 elsewhere';
+    const why = 'has weekdays as numbers, and Sunday is 1 in Quartz but 0 here';
     return { why, write: quartz === others ? `${quartz}` : `${quartz} for Quartz, or else ${others}` };
   }
   const command = given.findIndex(

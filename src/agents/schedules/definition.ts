@@ -2,8 +2,9 @@
 
 import * as v from 'valibot';
 import { checkCall, invalid, oneOf, type Problems, wholeFrom } from '../../base/checks/arguments.ts';
-import { timeZoneName } from '../../base/checks/time-zones.ts';
+import { timeZoneName, warnOfZone } from '../../base/checks/time-zones.ts';
 import { messageOf } from '../../base/errors.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName } from '../../protocols/coordination/client/arguments.ts';
 import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
@@ -96,17 +97,26 @@ function targetOf(given: Given): Target {
   return { kind: 'agent', name: agent as string, ...call, attempts: attempts ?? 20 };
 }
 
-async function problemOfCron(timing: Timing, now: number): Promise<Problems> {
-  if (!('cron' in timing)) return {};
-  const foreign = respell(timing.cron);
-  if (foreign !== undefined) return { cron: `'${timing.cron}' ${foreign.why}. Write ${foreign.write}` };
+async function faultOfCron(timing: Extract<Timing, { cron: string }>, now: number): Promise<string | undefined> {
   await loadCron();
   try {
     const first = (await calendarOf(timing, now)).after(now);
-    return first === undefined ? { cron: `'${timing.cron}' matches no time in the future` } : {};
+    return first === undefined ? `'${timing.cron}' matches no time in the future` : undefined;
   } catch (error) {
-    return { cron: `'${timing.cron}' is not valid (${messageOf(error).replace(/^CronPattern: |\.$/g, '')})` };
+    return `'${timing.cron}' is not valid (${messageOf(error).replace(/^CronPattern: |\.$/g, '')})`;
   }
+}
+
+/** A spelling that works, but that its author may have meant otherwise, is no problem, and goes to `warn`. */
+async function problemOfCron(timing: Timing, now: number, warn: Warn | undefined): Promise<Problems> {
+  if (!('cron' in timing)) return {};
+  const foreign = respell(timing.cron);
+  const advice = foreign && `'${timing.cron}' ${foreign.why}. Write ${foreign.write}`;
+  const fault = foreign?.isMisread ? advice : await faultOfCron(timing, now);
+  if (fault !== undefined) return { cron: advice ?? fault };
+  if (advice !== undefined) warn?.(`The cron expression ${advice}.`);
+  warnOfZone(timing.timeZone, warn);
+  return {};
 }
 
 /** Returns what the validators store. Rejects with `INVALID_ARGUMENT`, or with an error of encoding the input. */
@@ -114,6 +124,7 @@ export async function storedForm(
   subject: string,
   options: ScheduleDefinition,
   now: number,
+  { warn, lastThrow }: { readonly warn?: Warn | undefined } & Pick<Call, 'lastThrow'> = {},
 ): Promise<{ readonly definition: Definition; readonly input: Uint8Array }> {
   const given = checkCall('a schedule', fields, options as object);
   const refuse = (problems: Problems): void => {
@@ -121,10 +132,11 @@ export async function storedForm(
   };
   refuse(conflictsIn(given));
   const { missed, graceMs, overlap = missed === 'all' ? 'queue' : 'skip', agent, method, timeoutMs } = given;
-  const value = agent === undefined ? given.input : ({ agent, method, timeoutMs, message: given.input } satisfies Call);
+  const call = { method, timeoutMs, message: given.input, ...(lastThrow !== undefined && { lastThrow }) };
+  const value = agent === undefined ? given.input : ({ agent, ...call } satisfies Call);
   const input = encodeInput('The input of a schedule', value);
   const definition = { timing: timingOf(given), target: targetOf(given), missed, graceMs, overlap };
-  refuse(await problemOfCron(definition.timing, now));
+  refuse(await problemOfCron(definition.timing, now, warn));
   return { definition, input };
 }
 

@@ -1,6 +1,7 @@
 /** `mesh.schedules`: sets, reads and steers schedules. `driver.ts` fires them. */
 import * as v from 'valibot';
 import { checkCall, checked, invalid } from '../../base/checks/arguments.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { Value } from '../../base/value.ts';
 import { isReleased, parseReply } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
@@ -53,8 +54,10 @@ const messages = {
 
 export class MeshSchedules implements Schedules {
   readonly #tools: CoordinationTools;
+  readonly #warn: Warn | undefined;
 
-  constructor(tools: CoordinationTools) {
+  constructor(tools: CoordinationTools, warn?: Warn) {
+    this.#warn = warn;
     this.#tools = tools;
   }
 
@@ -64,7 +67,7 @@ export class MeshSchedules implements Schedules {
     const subject = `The schedule '${name}'`;
     if (isAlarm(name)) throw invalid(`${subject} cannot be set`, { name: `must not start with '${alarmsPrefix}'` });
     const { client, clock } = this.#tools;
-    const stored = await storedForm(subject, definition, clock.wallNow());
+    const stored = await storedForm(subject, definition, clock.wallNow(), { warn: this.#warn });
     return parseReply(setAnswer, accepted(await client.repeat({ kind: 'schedules.set', name, ...stored }, options)));
   }
 

@@ -13,7 +13,8 @@ export type OneOf<Union, Keys extends PropertyKey = Union extends unknown ? keyo
  * @remarks
  * If `cron` restricts both the day of the month and the weekday, either one matches, as in POSIX. An expression that
  * never matches is refused. So is one from AWS, Quartz or Kubernetes that would mean something else here, such as
- * `0/15 * * * *` or `rate(5 minutes)`. The error gives the right spelling.
+ * `0/15 * * * *` or `rate(5 minutes)`. The error gives the right spelling. In `0 0 9 ? * 1-5`, Monday is 1, and a
+ * warning says that Quartz counts otherwise.
  *
  * When daylight saving time skips an hour, a fixed time such as `30 2 * * *` fires as the clocks change. When an hour
  * repeats, it fires only the first time. An expression with `*` in its time has no ticks in a skipped hour, and fires
@@ -26,7 +27,10 @@ export type ScheduleTiming = OneOf<
        * `@monthly` and `@yearly`.
        */
       readonly cron: string;
-      /** A name such as `Europe/Berlin`, or an offset such as `+02:00`, but not `EST` or `BST`. Default `UTC`. */
+      /**
+       * A name such as `Europe/Berlin`, or an offset such as `+02:00`. Default `UTC`. For an ambiguous abbreviation such
+       * as `IST`, a warning says how it is read. `ART`, `AST`, `BST`, `NST` and `SST` are refused.
+       */
       readonly timeZone?: string | undefined;
     }
   | {

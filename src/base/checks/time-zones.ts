@@ -1,5 +1,6 @@
 /** Checks the name of a time zone. */
 import * as v from 'valibot';
+import type { Warn } from '../reporting/warn-once.ts';
 
 /** Returns this machine's name for a zone, so that aliases are equal. Undefined if it does not know the zone. */
 export function knownZone(timeZone: string): string | undefined {
@@ -26,14 +27,27 @@ const ambiguous: ReadonlyMap<string, readonly string[]> = new Map([
   ['SST', ['Pacific/Pago_Pago', 'Asia/Singapore', 'Pacific/Guadalcanal']],
 ]);
 
+/** `Intl` reads these as a zone that hardly anybody means by them, such as `BST` as that of Bangladesh. */
+const misread: ReadonlySet<string> = new Set(['ART', 'AST', 'BST', 'NST', 'SST']);
+
+/** Says how an ambiguous abbreviation is read, and what to write instead. Returns undefined for any other name. */
+function ambiguityOf(name: string): string | undefined {
+  const meanings = ambiguous.get(name.toUpperCase())?.map((one) => `'${one}'`);
+  return meanings && `'${name}' is ambiguous, and here means '${knownZone(name)}': write ${meanings.join(' or ')}`;
+}
+
+export function warnOfZone(name: string | undefined, warn: Warn | undefined): void {
+  const ambiguity = name && ambiguityOf(name);
+  if (ambiguity) warn?.(`The time zone ${ambiguity}.`);
+}
+
 /** Asking `Intl` costs more than all the rest of setting a schedule. */
 const accepted = new Set<string>();
 const advice = "must be a time zone such as 'Europe/Berlin', or an offset such as '+02:00'";
 
 function problemOf(name: string): string | undefined {
   if (accepted.has(name)) return undefined;
-  const meanings = ambiguous.get(name.toUpperCase());
-  if (meanings !== undefined) return `'${name}' is ambiguous: write ${meanings.map((one) => `'${one}'`).join(' or ')}`;
+  if (misread.has(name.toUpperCase())) return ambiguityOf(name);
   if (knownZone(name) === undefined) return advice;
   if (accepted.size < 1_000) accepted.add(name);
   return undefined;

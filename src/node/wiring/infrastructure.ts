@@ -1,4 +1,6 @@
 /** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
+
+import { warnOnce } from '../../base/reporting/warn-once.ts';
 import type { Quotas } from '../../protocols/coordination/primitives/quotas/quotas.ts';
 import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';
@@ -50,11 +52,14 @@ export function infrastructureOver<Custom>(
   return new MeshInfrastructure(
     {
       breakers: new Breakers(tools, (change) => events.emit('breaker', change)),
-      limiters: new Limiters({
-        ...tools,
-        quotas,
-        capacityOf: (node, name) => membership.get(node)?.capacity[name],
-      }),
+      limiters: new Limiters(
+        {
+          ...tools,
+          quotas,
+          capacityOf: (node, name) => membership.get(node)?.capacity[name],
+        },
+        warnOnce(options.logger),
+      ),
       monitors: new Monitors({ ...tools, metrics, onAlert: (alert) => events.emit('alert', alert) }),
       clock,
       onError: (error) => onError(error, "listener of 'infrastructure.onCall'"),

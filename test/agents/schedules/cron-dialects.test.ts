@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { calendarOf } from '../../../src/agents/schedules/calendar.ts';
 import { storedForm } from '../../../src/agents/schedules/definition.ts';
+import { createMesh } from '../../../src/index.ts';
 
 /** A Monday. */
 const now = Date.parse('2031-03-03T00:00Z');
@@ -23,9 +24,6 @@ test.each([
   ['cron(0 8 ? * 3-6 *)', '03-04T08:00 03-05T08:00'],
   ['15 10 ? * 6L 2031-2032', '03-28T10:15 04-25T10:15'],
   ['0/20 9 ? * 1#2 *', '03-09T09:00 03-09T09:20'],
-  ['0 0 12 ? * 2', '03-03T12:00 03-10T12:00'],
-  ['0 0 12 ? * 7,1 *', '03-08T12:00 03-09T12:00'],
-  ['0 0 12 ? * 1-7', '03-03T12:00 03-04T12:00'],
   ['0 5/30 * * * ?', '03-03T00:05 03-03T00:35'],
   ['0/15 * * * *', '03-03T00:15 03-03T00:30'],
   ['0 23-1 * * *', '03-03T01:00 03-03T23:00'],
@@ -55,10 +53,30 @@ test.each([
 test.each([
   [{ cron: 'rate(5 minutes)' }, 'everyMs: 300000'],
   [{ cron: '@every 1h30m' }, 'everyMs: 5400000'],
-  [{ cron: '0 0 12 ? * 2' }, "'0 0 12 ? * MON' for Quartz, or else cron: '0 0 12 ? * TUE'"],
   [{ timeZone: 'BST' }, "'Europe/London'"],
-  [{ timeZone: 'est' }, "'America/New_York'"],
   [{ timeZone: 'UTC+2' }, "'+02:00'"],
 ])('%o is refused with advice', async (timing, advice) => {
   expect(await refusalOf(timing)).toContain(advice);
+});
+
+test.each([
+  [{ cron: '0 0 12 ? * 2' }, '03-04T12:00 03-11T12:00', "'0 0 12 ? * MON' for Quartz, or else cron: '0 0 12 ? * TUE'"],
+  [{ cron: '0 0 12 ? * 7,1 *' }, '03-03T12:00 03-09T12:00', "'0 0 12 ? * SAT,SUN *' for Quartz"],
+  [{ cron: '0 0 12 ? * 1-7' }, '03-03T12:00 03-04T12:00', "'0 0 12 ? * *'"],
+  [{ timeZone: 'IST' }, '03-03T03:30 03-04T03:30', "here means 'Asia/"],
+  [{ timeZone: 'CST' }, '03-03T15:00 03-04T15:00', "here means 'America/Chicago'"],
+  [{ timeZone: 'est' }, '03-03T14:00 03-04T14:00', "write 'America/New_York'"],
+])('%o works, with one warning', async (timing, ticks, advice) => {
+  const warn = vi.fn();
+  await using mesh = await createMesh({ logger: { debug() {}, info() {}, warn, error: warn } });
+  for (const name of ['a', 'b']) await mesh.schedules.set(name, { cron: '0 9 * * *', ...timing, queue: 'jobs' });
+  expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining(advice)]);
+  expect(await ticksOf(timing)).toBe(ticks);
+});
+
+test('a limit takes an ambiguous zone with a warning too', async () => {
+  const warn = vi.fn();
+  await using mesh = await createMesh({ logger: { debug() {}, info() {}, warn, error: warn } });
+  mesh.infrastructure.rateLimiter({ id: 'model', total: 10, timeZone: 'CST' });
+  expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining("'America/Chicago'")]);
 });

@@ -277,3 +277,18 @@ it.each(['delete', 'deleteAll'])('no alarm brings an agent back after %s', async
   await mesh.advance(30_000);
   expect([wakes, await stored(), await Array.fromAsync(caller.agents.all('clock'))]).toEqual([['clock/ada'], [], []]);
 });
+
+it('gives an alarm up after its attempts', async () => {
+  await using sim = await simulateMesh({ nodes: [{ logger: quiet }] });
+  let rings = 0;
+  const ring = () => Promise.reject(new Error(`no luck at ${++rings}`));
+  const clocks = sim.nodes[0].agents.define(
+    'clock',
+    ({ alarms }) => ({ set: () => alarms.set('ring', { delayMs: 0, attempts: 5 }), ring }),
+    { idleMs: 1_000 },
+  );
+  await clocks.get('ada').set();
+  await sim.advance(120_000);
+  expect(rings).toBe(5);
+  expect(sim.nodes[0].health().findings).toMatchObject([{ check: 'alarms' }]);
+});

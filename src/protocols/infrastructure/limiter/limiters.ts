@@ -1,8 +1,9 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
 
 import { reportUnless } from '../../../base/catching.ts';
-import { knownZone } from '../../../base/checks/time-zones.ts';
+import { knownZone, warnOfZone } from '../../../base/checks/time-zones.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
 import type { AttemptInfo } from '../../messaging/call-policy.ts';
@@ -28,19 +29,22 @@ interface Token {
 
 export class Limiters {
   readonly #tools: LimitersTools;
+  readonly #warn: Warn | undefined;
   readonly #limiters = new Instances<MeshLimiter>('rate limiter');
   /** In-flight queries to the validators, for totals that only other nodes use. */
   readonly #asked = new Map<string, Promise<TotalState | undefined>>();
   /** The limiters that apply to calls. Rejecting ones come first, so that no call waits only to be rejected. */
   #onCalls: readonly MeshLimiter[] = [];
 
-  constructor(tools: LimitersTools) {
+  constructor(tools: LimitersTools, warn?: Warn) {
+    this.#warn = warn;
     this.#tools = tools;
   }
 
   rateLimiter(options: RateLimiterOptions): RateLimiter {
     const config = limiterConfig(options);
     const limiter = this.#limiters.obtain(config.id, config, () => {
+      warnOfZone(options.timeZone, this.#warn);
       return new MeshLimiter(this.#tools, config, () => this.#remove(config.id));
     });
     this.#index();
