@@ -38,6 +38,7 @@ export type {
   AgentKindOptions,
   Agents,
   AnyApi,
+  DeleteAgentOptions,
   FailedAgent,
   InspectOptions,
   KeyedAgent,

@@ -115,7 +115,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * - An agent sleeps early if its node drains or stops, or its kind is disposed of. The longest idle also make room
    *   from 90 % of `registry.maxAgentsPerNode` on, or when `requires` cannot be met.
    * - As it falls asleep, its `signal` aborts and its `[Symbol.asyncDispose]` runs, which may still save. An agent that
-   *   has stored nothing leaves no record. Sleeping and waking neither lose nor repeat a message.
+   *   has stored nothing leaves no record, unless `start` made it.
+   *   Sleeping and waking neither lose nor repeat a message.
    * - A wake takes one commit. `placement` and `requires` apply each time. The default strategy is `keyed`, so an agent
    *   tends to wake where it was.
    * - If its process exits, an awake agent wakes elsewhere within 2 s of having a quorum, even without a message. Casts
@@ -404,8 +405,11 @@ export interface Agents {
    * It also deletes the agent's lists, alarms, streams, documents, and durable calls with their child workflows. No
    * steps are undone. With `idleMs`, messages in its mailbox are refused, and a later one creates a new agent. For an
    * hour, a repeat of a deleted durable call is refused, so that no retry brings the agent back.
+   *
+   * Documents go only if the agent exists, or if the id is `KIND/KEY` of a defined kind. `deleteAll` takes only those of
+   * agents that exist.
    */
-  delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
+  delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & DeleteAgentOptions): Promise<boolean>;
   /**
    * Yields the agents of a kind with `idleMs` or `consistency: 'strong'` whose ids are `KIND/KEY`, ordered by key. It reads
    * them in pages, and wakes none. `after` continues behind a key. Throws `NO_QUORUM`.
@@ -419,7 +423,7 @@ export interface Agents {
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
   kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<readonly KindCount[]>;
   /** Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. */
-  deleteAll(kind: string, options?: KeyRange): Promise<number>;
+  deleteAll(kind: string, options?: KeyRange & DeleteAgentOptions): Promise<number>;
   /**
    * Yields the states that the validators keep, ordered by id: those of agents that have ended, and large ones.
    * Throws `NO_QUORUM`.
@@ -519,4 +523,9 @@ export interface RebalanceOptions {
   /** Plans the moves without making them. Default false. */
   readonly dryRun?: boolean;
   readonly signal?: AbortSignal;
+}
+
+export interface DeleteAgentOptions {
+  /** Leaves the documents whose names are the agent's id or below it. Default false. */
+  readonly keepDocuments?: boolean | undefined;
 }

@@ -37,7 +37,10 @@ export const inspectArguments = v.object({
   largeValues: v.optional(v.boolean('must be true or false'), true),
   ...orderingOptions,
 });
-export const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
+const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
+const keepDocuments = v.optional(v.boolean('must be true or false'));
+export const deleteArguments = v.object({ ...stopArguments.entries, keepDocuments });
+export const deleteAllArguments = v.object({ ...rangeArguments.entries, keepDocuments });
 export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)) });
 /**
  * The input of an agent. More is refused with `PAYLOAD_TOO_LARGE`.

@@ -21,4 +21,6 @@ export interface AgentFeatures {
   /** Runs at every start and every wake, so it must be cheap. */
   readonly membersOf: (context: PlainContext) => Omit<AgentContext<Value, Value>, keyof PlainContext>;
   readonly resources: readonly OwnedResources[];
+  /** Documents are apart from the other resources, because not every deletion takes them along. */
+  readonly documents: OwnedResources;
 }

@@ -24,6 +24,7 @@ import type {
   AgentStatus,
   Agents,
   AnyApi,
+  DeleteAgentOptions,
   InspectOptions,
   KeyedAgent,
   KeyedMessaging,
@@ -38,10 +39,11 @@ import type {
 import {
   allArguments,
   checkStart,
+  deleteAllArguments,
+  deleteArguments,
   getArguments,
   inspectArguments,
   moveArguments,
-  rangeArguments,
   rebalanceArguments,
   savedArguments,
   startArguments,
@@ -225,8 +227,11 @@ export class MeshAgents implements Agents {
     const sleeps = this.#sleep.kinds.has(kind) && wanted.parent === undefined;
     const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
     checkStart(id, input);
-    if (sleeps && kindOfId(id) === kind) await this.#sleep.wake(id, { input: copyPayload(input) }, options);
-    else if (sleeps && !this.#supervised.keeps(id)) {
+    if (sleeps && kindOfId(id) === kind) {
+      const { signal, timeoutMs } = options;
+      await this.#sleep.wake(id, { input: copyPayload(input) }, options);
+      if (this.#sleep.has(id)) await this.#parts.records.keep(id, kind, { signal, timeoutMs });
+    } else if (sleeps && !this.#supervised.keeps(id)) {
       const text = `The kind '${kind}' has idleMs, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
       throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
     } else await this.#supervised.start(kind, id, options, wanted);
@@ -240,10 +245,11 @@ export class MeshAgents implements Agents {
     return this.#sleep.has(id) ? this.#sleep.stop(id, options) : this.#supervised.stop(id, options);
   }
 
-  async delete(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
-    checkCall('delete', stopArguments, options, { id });
+  async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
+    checkCall('delete', deleteArguments, given, { id });
     checkStart(id, undefined);
-    const { resources } = this.#parts.features;
+    const { keepDocuments, ...options } = given;
+    const { resources, documents } = this.#parts.features;
     const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
     const wasRunning = await (this.#sleep.has(id)
       ? this.#sleep.stop(id, options, { isDeleted: true })
@@ -251,6 +257,8 @@ export class MeshAgents implements Agents {
     await this.#supervised.untilEnded(id, options);
     // First, or an alarm could wake the agent anew.
     had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
+    if (!keepDocuments && (wasRunning || (await this.#namesAgent(id, options))))
+      had.push(await documents.delete(id, options));
     const { specs, replicator } = this.#supervisor;
     const sleeps = this.#sleep.kinds.mayWake(id);
     if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
@@ -258,6 +266,13 @@ export class MeshAgents implements Agents {
     this.#sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
     await this.#parts.settled();
     return wasRunning || had.includes(true);
+  }
+
+  /** Any name can be a document's, so only an agent that exists, or `KIND/KEY` of a known kind, takes documents along. */
+  async #namesAgent(id: AgentId, options: WaitOptions): Promise<boolean> {
+    const { specs } = this.#supervisor;
+    if (this.#sleep.kinds.mayWake(id) || specs.hosts.of(kindOfId(id)).length > 0) return true;
+    return specs.newest(id) !== undefined || (await this.#parts.records.get(id, options)) !== undefined;
   }
 
   async *all(kind: string, options: KeyRange & { readonly after?: string } = {}): AsyncGenerator<KeyedAgent, void> {
@@ -297,22 +312,26 @@ export class MeshAgents implements Agents {
     return Promise.all([...this.#sleep.kinds.names()].sort().map(count));
   }
 
-  async deleteAll(kind: string, options: KeyRange = {}): Promise<number> {
-    const { prefix: keys, signal } = checkCall('deleteAll', rangeArguments, options, { kind });
+  async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {
+    const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
     const { records, registry, features } = this.#parts;
     const prefix = `${kind}/${keys}`;
     const wait = signal === undefined ? {} : { signal };
     const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
       agent.kind === kind && agent.id.startsWith(prefix);
     const stopAwake = (isDeleted: boolean) =>
-      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) =>
-        this.#sleep.stopIfRegistered(id, wait, { isDeleted }),
-      );
-    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, wait);
+      inBatches(registry.query({ kind }).filter(isMeant), async ({ id }) => {
+        const wasAwake = await this.#sleep.stopIfRegistered(id, wait, { isDeleted });
+        // An agent whose only edits are still on their way has now lost its record.
+        if (wasAwake && isDeleted && !keepDocuments) await features.documents.delete(id, wait);
+        return wasAwake;
+      });
+    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, { ...wait, keepDocuments });
     await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
     await stopAwake(true);
     await Promise.all(features.resources.map((owned) => owned.deleteAll(prefix, wait)));
+    if (!keepDocuments) await features.documents.deleteAll(prefix, wait);
     count += await records.deleteAll(kind, { prefix, signal });
     await stopAwake(false);
     this.#sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });

@@ -1,7 +1,8 @@
 /**
  * Keeps shared documents in a `ChunkStore`, which makes each step atomic. A document is a snapshot and a log of changes.
  *
- *     n/ID          its name, as JSON. ID is the start of that text's hash
+ *     n/ID          its name, as JSON. ID is the start of that text's hash. An empty second part marks a copy
+ *                   that was made when agents could own documents
  *     u/ID/NUMBER   a list of updates. Number 0 is the snapshot, with the updates that it could not take in
  *
  * Each record begins with the number of its format.
@@ -43,6 +44,10 @@ const textOf = (name: string): Uint8Array => new TextEncoder().encode(JSON.strin
 const idOf = (name: string): string => hashOf(textOf(name)).slice(0, 32);
 const keyOf = (id: string, number: number): string => `u/${id}/${number.toString(16).padStart(8, '0')}`;
 
+/** Whether an earlier release has stored this copy, which did not say if an agent may own it. */
+export const isUnmarked = (store: ChunkStore, name: string): boolean =>
+  decode(store.get(`n/${idOf(name)}`))?.length === 1;
+
 export function listDocuments(store: ChunkStore): string[] {
   return keysIn(store, 'n/').flatMap((key) => {
     const [text] = decode(store.get(key)) ?? [];
@@ -80,8 +85,9 @@ export function writeSnapshot(
 ): Extent {
   const id = idOf(name);
   const record = encode([snapshot, ...stranded]);
+  const mark = isUnmarked(store, name) ? [] : [new Uint8Array()];
   removeDocument(store, name);
-  store.put(`n/${id}`, encode([textOf(name)]));
+  store.put(`n/${id}`, encode([textOf(name), ...mark]));
   store.put(keyOf(id, 0), record);
   return { records: 1, snapshotBytes: record.length + recordBytes, logBytes: 0 };
 }

@@ -89,3 +89,18 @@ it('calls no factory with a signal that has aborted, whenever the agent is stopp
   expect(aborted.length).toBeLessThan(50);
   expect(aborted).not.toContain(true);
 });
+
+it('lists an agent that was started, although it has stored nothing', async () => {
+  await using mesh = await createMesh();
+  const users = mesh.agents.define('user', ({ input }) => ({ input: () => input }), { idleMs: 60_000 });
+  const keys = async () => {
+    for (const key of ['awake', 'new', 'read']) await mesh.agents.stop(`user/${key}`);
+    return Array.fromAsync(mesh.agents.all('user'), ({ key }) => key);
+  };
+  for (const key of ['awake', 'read']) await users.get(key).input();
+  for (const key of ['awake', 'new']) await users.start({ id: `user/${key}` });
+  expect(await keys()).toEqual(['awake', 'new']);
+  await mesh.agents.delete('user/awake');
+  for (const key of ['awake', 'new']) expect(await users.get(key).input()).toBeUndefined();
+  expect(await keys()).toEqual(['new']);
+});

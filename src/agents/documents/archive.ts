@@ -74,6 +74,16 @@ export class OrderedDocuments implements DocumentArchive {
     return found;
   }
 
+  async exempt(all: readonly string[], options?: OrderingOptions): Promise<boolean> {
+    for (let at = 0; at < all.length; at += maxLooked) {
+      const command = { kind: 'documents.exempt', names: all.slice(at, at + maxLooked) };
+      const answer = await this.#parts.client().repeat(command, options).catch(ignoring('WRONG_VERSION'));
+      if (answer === undefined) return false;
+      unwrap(answer);
+    }
+    return true;
+  }
+
   async read(name: string, after: number): Promise<UpdatesPage> {
     const client = this.#parts.client();
     for (;;) {
@@ -117,11 +127,9 @@ export class OrderedDocuments implements DocumentArchive {
     let after: string | undefined;
     do {
       const command = { ...first, after };
-      // Validators that do not know the command keep no documents.
-      const answer = await this.#parts.client().repeat(command, options).catch(ignoring('WRONG_VERSION'));
-      const page = answer && parseReply(disowned, unwrap(answer));
-      hadAny ||= page !== undefined && page.deleted > 0;
-      after = page?.next;
+      const page = parseReply(disowned, unwrap(await this.#parts.client().repeat(command, options)));
+      hadAny ||= page.deleted > 0;
+      after = page.next;
     } while (after !== undefined);
     return hadAny;
   }

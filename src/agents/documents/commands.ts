@@ -4,15 +4,17 @@ import { bytes, name, storedValue, whole } from '../../protocols/coordination/ma
 
 /** Its events are the start of the names that a deletion may concern. */
 export const deletionsTopic = 'documents/deleted';
-/** The most names in one `documents.look`. */
+/** The most names in one `documents.look` or `documents.exempt`. */
 export const maxLooked = 50;
 
+const names = v.pipe(v.array(name), v.maxLength(maxLooked));
 const written = { name, generation: whole(0, 2 ** 52), after: whole(), update: storedValue };
 
 export const documentCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('documents.append'), ...written }),
   v.strictObject({ kind: v.literal('documents.compact'), ...written }),
   v.strictObject({ kind: v.literal('documents.delete'), name }),
+  v.strictObject({ kind: v.literal('documents.exempt'), names }),
   v.strictObject({ kind: v.literal('documents.mark'), name, after: v.optional(name) }),
   v.strictObject({
     kind: v.literal('documents.disown'),
@@ -25,12 +27,14 @@ export type DocumentCommand = v.InferOutput<typeof documentCommands>;
 export type CommandOf<Verb extends string> = Extract<DocumentCommand, { kind: `documents.${Verb}` }>;
 
 export const documentQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('documents.look'), names: v.pipe(v.array(name), v.maxLength(maxLooked)) }),
+  v.strictObject({ kind: v.literal('documents.look'), names }),
   v.strictObject({ kind: v.literal('documents.read'), name, after: whole() }),
 ]);
 export type DocumentQuery = v.InferOutput<typeof documentQueries>;
 
-export const standings = v.array(v.object({ generation: whole(), last: whole(), isDurable: v.boolean() }));
+export const standings = v.array(
+  v.object({ generation: whole(), last: whole(), isDurable: v.boolean(), isExempt: v.optional(v.boolean()) }),
+);
 export const updatesPage = v.object({
   generation: whole(),
   after: whole(),

@@ -17,7 +17,7 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
-import { deletionMs, exists, pageOfSaves } from '../states/saves.ts';
+import { deletionMs, exists, pageOfSaves, type StoredSave, savesOf } from '../states/saves.ts';
 import { payerOf } from '../streams/store.ts';
 import {
   type CommandOf,
@@ -31,11 +31,11 @@ import {
   deletedOwners,
   deletedPrefixes,
   disownedAt,
+  exemptions,
   floors,
   generationOf,
   type Head,
   heads,
-  idsAbove,
   isAgent,
   namesIn,
   ownersOf,
@@ -64,13 +64,14 @@ export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQue
 
   quotaClassOf({ kind }: DocumentCommand): QuotaClass {
     if (kind === 'documents.append') return 'new';
-    return kind === 'documents.compact' ? 'open' : 'end';
+    return kind === 'documents.compact' || kind === 'documents.exempt' ? 'open' : 'end';
   }
 
   apply(command: DocumentCommand, context: RowCommandContext): Answer {
     if (command.kind === 'documents.append') return append(command, context);
     if (command.kind === 'documents.compact') return compact(command, context);
     if (command.kind === 'documents.mark') return markAgents(command, context);
+    if (command.kind === 'documents.exempt') return exempt(command, context);
     context.emit(deletionsTopic, command.name);
     return command.kind === 'documents.delete' ? done(erase(command.name, context)) : disown(command, context);
   }
@@ -88,8 +89,14 @@ export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQue
 
 function standingOf(rows: RowReader, name: string) {
   const head = rows.get(heads, [name]);
-  const isDurable = head !== undefined || idsAbove(name).some((id) => isAgent(rows, id)) || disownedAt(rows, name) > 0;
-  return { generation: generationOf(rows, name, head), last: head?.last ?? 0, isDurable };
+  const isDurable =
+    head !== undefined || ownersOf(rows, name).some((id) => isAgent(rows, id)) || disownedAt(rows, name) > 0;
+  return {
+    generation: generationOf(rows, name, head),
+    last: head?.last ?? 0,
+    isDurable,
+    ...(rows.has(exemptions, tombstoneOf(name)) && { isExempt: true }),
+  };
 }
 
 const isListed = (rows: RowReader, head: Head | undefined, position: number): boolean =>
@@ -117,7 +124,14 @@ function append({ name, generation, after, update }: CommandOf<'append'>, contex
   // A higher generation is that of a deletion which a restored backup lacks.
   if (generation < generationOf(rows, name, known)) return done();
   if (after > 0 && !isListed(rows, known, after)) return done();
-  const head = known ?? { key: context.nextToken(), first: 0, last: 0, total: 0, bytes: 0 };
+  const head = known ?? {
+    key: context.nextToken(),
+    first: 0,
+    last: 0,
+    total: 0,
+    bytes: 0,
+    ...(context.features.realOwners && { mayBeExempt: true as const }),
+  };
   const more = rowBytes + valueBytes(update);
   const [position, total, bytes] = [next(head.last, time), head.total + more, head.bytes + more];
   rows.put(updates, [head.key, position], [update, total], payerOf(client, name));
@@ -140,24 +154,43 @@ function compact({ name, generation, after, update }: CommandOf<'compact'>, cont
   return done();
 }
 
+/** A document that was deleted, or that the validators kept in format 7, stays as it is. */
+function exempt({ names }: CommandOf<'exempt'>, { rows, client }: RowCommandContext): Answer {
+  for (const name of names) {
+    const head = rows.get(heads, [name]);
+    const isSettled = head !== undefined && (head.generation > 0 || !head.mayBeExempt);
+    if (!isSettled && !rows.has(tombstones, tombstoneOf(name)))
+      rows.put(exemptions, tombstoneOf(name), true, payerOf(client, name));
+  }
+  return done();
+}
+
+/** Whether a deletion by `prefix`, which begins with `KIND/`, removes the agent that has these saves. */
+const isOfKind = (saves: readonly StoredSave[], prefix: string): boolean =>
+  saves.some((save) => exists(save) && prefix.startsWith(`${save.kind}/`));
+
 /** Returns whether the validators had the document. */
 function erase(name: string, context: RowContext): boolean {
   const { rows, time } = context;
   const head = rows.get(heads, [name]);
   rows.put(tombstones, tombstoneOf(name), next(generationOf(rows, name, head), time), nobody);
   if (head !== undefined) sweep(head.key, head.last + 1, maxDisowned, context);
+  rows.delete(exemptions, tombstoneOf(name));
   return rows.delete(heads, [name]);
 }
 
 /** Deletes some documents of one agent, or of all whose ids have a prefix. */
 function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext): Answer {
-  const { rows } = context;
+  const { rows, features } = context;
+  const takesAll = scope === 'prefix' && !features.realOwners;
+  const isDeleted = (id: string): boolean =>
+    scope === 'agent' ? id === name : id.startsWith(name) && isOfKind(savesOf(rows, id), name);
   const found = [...namesIn(rows, scope === 'agent' ? `${name}/` : name, after).take(maxDisowned)];
-  const doomed = found.filter((one) => scope === 'prefix' || ownersOf(rows, one).some((id) => id === name));
-  if (scope === 'agent' && rows.has(heads, [name])) doomed.push(name);
+  const own = scope === 'agent' && rows.has(heads, [name]) ? [name] : [];
+  const doomed = [...found, ...own].filter((one) => takesAll || ownersOf(rows, one).some(isDeleted));
   for (const one of doomed) erase(one, context);
   if (scope === 'agent') markAgent(name, context);
-  else markPrefix(name, context);
+  if (takesAll) markPrefix(name, context);
   return done({ deleted: doomed.length, next: found[maxDisowned - 1] });
 }
 
@@ -168,7 +201,9 @@ function markAgent(id: string, { rows, time }: RowContext): void {
 
 function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): Answer {
   const page = pageOfSaves(context.rows, name, after, maxMarked);
-  for (const [id, saves] of page.found) if (saves.some(exists)) markAgent(id, context);
+  for (const [id, saves] of page.found) {
+    if (context.features.realOwners ? isOfKind(saves, name) : saves.some(exists)) markAgent(id, context);
+  }
   return done({ deleted: 0, next: page.next });
 }
 

@@ -13,6 +13,8 @@ export interface Head {
   /** The bytes that were ever appended, and those that count now. */
   readonly total: number;
   readonly bytes: number;
+  /** The document came in format 8 or later, so a holder may still report that it is exempt. */
+  readonly mayBeExempt?: true;
 }
 
 export const heads = table<[name: string], Head>('documents.head');
@@ -25,8 +27,11 @@ export const floors = table<[key: number], number>('documents.floor');
 export const tombstones = table<[hash: string], number>('documents.tombstone');
 /** The same for deleted agents. It stands for those of their documents that had not reached the validators. */
 export const deletedOwners = table<[hash: string], number>('documents.owner');
-/** The same for agents that the validators did not know. It expires, or it would void the offline work of later ones. */
+/** The same for all names with a prefix, until it expires. Only format 7 writes it. */
 export const deletedPrefixes = table<[prefix: string], number>('documents.prefix');
+
+/** The documents that are older than the rule that agents own documents. They belong to no agent. */
+export const exemptions = table<[hash: string]>('documents.exempt');
 
 export const tombstoneOf = (name: string): [string] => [hashOf(new TextEncoder().encode(name)).slice(0, 32)];
 
@@ -39,6 +44,7 @@ export const isAgent = (rows: RowReader, id: string): boolean => savesOf(rows, i
 
 /** Yields the ids whose deletion takes the document along. A key may have slashes, so the nearest agent is the last. */
 export function* ownersOf(rows: RowReader, name: string): Generator<string, undefined> {
+  if (rows.has(exemptions, tombstoneOf(name))) return;
   for (const id of idsAbove(name)) {
     yield id;
     if (isAgent(rows, id)) return;
@@ -47,6 +53,7 @@ export function* ownersOf(rows: RowReader, name: string): Generator<string, unde
 
 /** Returns the time of the last deletion of agents that concerns the name, or 0. */
 export function disownedAt(rows: RowReader, name: string): number {
+  if (rows.has(exemptions, tombstoneOf(name))) return 0;
   let latest = Math.max(...ownersOf(rows, name).map((id) => rows.get(deletedOwners, tombstoneOf(id)) ?? 0));
   // Each prefix of the name is the row before it, or a prefix of what the two have in common.
   for (let rest = name; rest !== ''; ) {

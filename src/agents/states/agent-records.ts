@@ -194,6 +194,13 @@ export class AgentRecords implements Records {
     return existed;
   }
 
+  /** Keeps a record although its agent stores nothing. Validators in format 7 cannot do that. */
+  async keep(id: AgentId, kind: string, options: OrderingOptions): Promise<void> {
+    const command = { kind: 'states.keep', id, of: kind };
+    const answer = await this.#tools.client.repeat(command, options).catch(ignoring('WRONG_VERSION'));
+    if (answer !== undefined) unwrap(answer);
+  }
+
   async deleteAll(kind: string, { prefix = '', ...options }: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
     let [all, after]: [number, string | undefined] = [0, undefined];
     do {

@@ -89,6 +89,8 @@ export const commands = v.variant('kind', [
     /** A copy of the take may still be on its way, and must be refused. */
     isDoubtful: v.boolean(),
   }),
+  /** Keeps the record of an agent that was started explicitly, even if it stores nothing. */
+  v.strictObject({ kind: v.literal('states.keep'), id: name, of: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
 ]);

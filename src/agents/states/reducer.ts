@@ -11,6 +11,7 @@
  * Invariant: no save of an agent includes another one that is kept.
  */
 
+import { encodeValue } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import { type Answer, done, refused } from '../../protocols/coordination/machine/context.ts';
@@ -86,6 +87,7 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
 
   quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
+    if (command.kind === 'states.keep') return 'open';
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
 
@@ -95,6 +97,8 @@ export class ArchiveReducer implements RowReducer<Command, Query> {
         return file(command, context);
       case 'states.write':
         return write(command, context);
+      case 'states.keep':
+        return keep(command, context);
       case 'states.delete':
         return done(erase(command.id, savesOf(context.rows, command.id), context));
       case 'states.clear':
@@ -263,7 +267,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
 function admit(
-  { id, of: kind, mode, input }: CommandOf<'take'>,
+  { id, of: kind, mode, input }: Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input'>,
   before: readonly StoredSave[],
   isOrphan: boolean,
   context: RowCommandContext,
@@ -279,6 +283,16 @@ function admit(
   putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
   if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
   return undefined;
+}
+
+/** An empty input keeps a record from being dropped. The agent may have fallen asleep, and lost its record, already. */
+function keep({ id, of }: CommandOf<'keep'>, context: RowCommandContext): Answer {
+  const { rows, client: node } = context;
+  const before = savesOf(rows, id);
+  const refusal = admit({ id, of, mode: 'create' }, before, false, context);
+  const isBlank = !rows.has(inputs, [id]) && before.every(({ state }) => state === undefined);
+  if (refusal === undefined && isBlank) rows.put(inputs, [id], encodeValue(undefined), { node, name: of });
+  return refusal ?? done();
 }
 
 /** Undoes `admit` for an agent that has kept nothing, so that a mere read of a mistyped key stores nothing. */

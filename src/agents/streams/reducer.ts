@@ -34,6 +34,7 @@ import { endLeases, once, onProducerDue } from './producers.ts';
 import { answerTo, isWithin } from './queries.ts';
 import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
 import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
+import { isDurableCall } from './work-state.ts';
 
 /** The most streams that one `deleteAll` looks at. */
 const maxDeleted = 50;
@@ -132,6 +133,9 @@ function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
   Object.assign(head, { owner: node, writer: [epoch, writer, graceMs, part.agentToken] });
   if (part.work === undefined) delete head.work;
   else head.work = [part.work, context.time];
+  const mayFallBack = context.features.streamFallbacks && part.token !== undefined;
+  if (mayFallBack && part.work !== undefined && !isDurableCall(context.rows, part.work)) head.awaitsFallback = true;
+  else delete head.awaitsFallback;
   adopt(head, part);
   context.rows.put(held, [node, epoch, name], true, payerOf(node, name));
   save(context, name, head);

@@ -49,6 +49,7 @@ function review(changes: Changes, name: string, head: Head): void {
   const work = head.work?.[0];
   const state = work && stateOfWork(rows, work);
   if (work !== undefined && state === 'open') head.work = [work, time];
+  else if (head.awaitsFallback && graceEndOf(head) > time) return;
   else if (state instanceof Uint8Array) changes.mark(name, head, ['fail', state]);
   else if (graceEndOf(head) <= time) changes.mark(name, head, ['abandoned', errorOf(rows, head)]);
 }

@@ -37,6 +37,8 @@ export interface Head {
   writer?: readonly [epoch: number, writer: number, graceMs: number, agentToken: number | undefined];
   /** What that writer wrote for, and when this was last found to be open. */
   work?: readonly [work: Work, openAt: number];
+  /** Another writer may follow work that has failed, so the stream first waits out its grace time. */
+  awaitsFallback?: true;
   /** The stamps of the entries `removed` and `last`, if they have one. */
   removedStamp?: number;
   lastStamp?: number;

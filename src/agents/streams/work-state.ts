@@ -23,6 +23,9 @@ export function stateOfWork(rows: RowReader, work: Work): WorkState {
   return hasStepEnded && run.undoing === undefined ? 'over' : 'open';
 }
 
+export const isDurableCall = (rows: RowReader, work: Work): boolean =>
+  work[0] === 'run' && findRun(rows, work[2])?.agent !== undefined;
+
 function ofTask(rows: RowReader, number: number | undefined): WorkState {
   const task = number === undefined ? undefined : readTask(rows, number);
   if (task === undefined || task.state === 'done') return 'over';

@@ -3,10 +3,11 @@
 import * as v from 'valibot';
 import { checkCall, checked, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
-import { type ErrorData, QuorateError } from '../../base/errors.ts';
+import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
+import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { ErrorMessages } from '../../protocols/coordination/client/answers.ts';
 import {
@@ -114,7 +115,15 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
       return readPages(options, (read) => stepsIn(client, read, wanted));
     },
     pause: (options) => control('pause', options),
-    resume: (options) => control('resume', options),
+    async resume(options = {}) {
+      try {
+        await control('resume', options);
+      } catch (error) {
+        const hasFailed = isQuorateError(error, 'NOT_PERMITTED') && error.data['state'] === 'failed';
+        if (!hasFailed || !(await hasCrashed(parts, id, options))) throw error;
+        await rerun(parts, id, { ...options, id }, true);
+      }
+    },
     cancel: (options) => control('cancel', options),
     async delete(options) {
       checkCall('delete', orderingArguments, options);
@@ -201,8 +210,15 @@ async function* statusesOf(parts: HandleParts, id: string, signal: AbortSignal):
 const newsIn = ({ version, state, node, startedAt, continued = 0, asks = [] }: Head): Uint8Array =>
   encodeValue([version, state, node, startedAt, continued, asks.map(([id]) => id)]);
 
-/** Returns the id of the new run. */
-async function rerun(parts: HandleParts, id: string, options: RerunOptions): Promise<string> {
+/** Returns whether a run has failed because it ended its own processes. */
+async function hasCrashed({ reader, tools }: HandleParts, id: string, options: OrderingOptions): Promise<boolean> {
+  const { outcome } = await reader.find(id, options);
+  const data = outcome && thrownIn(await tools.client.loadValue(outcome, options)).data;
+  return data?.['reason'] === 'crashes' && data['id'] === id;
+}
+
+/** Returns the id of the new run. With `resumes`, it takes the place of the original. */
+async function rerun(parts: HandleParts, id: string, options: RerunOptions, resumes = false): Promise<string> {
   const { from, id: given, version, ...waiting } = options;
   const { client } = parts.tools;
   const { head, outcome } = await parts.reader.find(id, waiting);
@@ -213,10 +229,20 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions): Pro
   const as = given ?? parts.newId(head.workflow);
   // The validators refuse an open run, whatever the step.
   const reused = head.endedAt === undefined && head.state !== 'stuck' ? 0 : plan.reusedBefore(from);
-  const command = { kind: 'journal.rerun', id, as, reused, version, generated: given === undefined || undefined };
+  const command = {
+    kind: 'journal.rerun',
+    id,
+    as,
+    reused,
+    version,
+    generated: given === undefined || undefined,
+    ...(resumes && { resumes }),
+  };
   const whyNot = ({ reason, parent, step }: ErrorData): string => {
     if (reason === 'open')
       return `Run '${id}' has not ended, and is not stuck. Wait for its result, or cancel it, and then run it again.`;
+    if (reason === 'ended')
+      return `Run '${id}' has ended, and was run again already or belongs to an agent. Use 'rerun'.`;
     if (reason === 'awaited')
       return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
     return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or its result was not kept. Run it again too, with from: ${step}.`;

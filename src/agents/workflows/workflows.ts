@@ -218,6 +218,10 @@ export interface WorkflowRun<Result = Value> {
   /**
    * Resumes a run that is paused or stuck. Called on any other run that has recorded nothing for 10 s, it moves the run
    * to another node, which repeats the unfinished steps.
+   *
+   * @remarks
+   * A workflow's run that has failed because it crashed its processes starts again under its id, as with `rerun`: the
+   * steps from the first undone one on run again, with new keys.
    */
   resume(options?: WaitLimits): Promise<void>;
   /**

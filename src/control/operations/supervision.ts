@@ -56,7 +56,7 @@ export const supervision: readonly Operation[] = [
     name: 'agents delete',
     access: 'administration',
     summary: 'stop an agent, and delete its saved state',
-    input: { id, timeoutMs: timeout() },
+    input: { id, keepDocuments: option('--keep-documents', "leave the agent's documents", flag), timeoutMs: timeout() },
     async run(mesh, { id: agent, ...options }, { signal }) {
       if (await mesh.agents.delete(agent, { ...options, signal })) return true;
       const why = `Agent '${agent}' neither runs nor has a saved state. See 'quorate agents saved'.`;

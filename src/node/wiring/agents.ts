@@ -52,7 +52,8 @@ export function agentsOver<Custom>(
     messaging,
     features: {
       membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
-      resources: [parts.alarms.resources, parts.streams.resources, parts.documents],
+      resources: [parts.alarms.resources, parts.streams.resources],
+      documents: parts.documents,
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });

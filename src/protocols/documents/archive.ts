@@ -7,6 +7,8 @@ export interface Standing {
   /** The position of the last update, or 0. */
   readonly last: number;
   readonly isDurable: boolean;
+  /** The document belongs to no agent, whatever its name. */
+  readonly isExempt?: boolean | undefined;
 }
 
 export interface UpdatesPage extends Pick<Standing, 'generation' | 'last'> {
@@ -37,6 +39,8 @@ export interface DocumentArchive {
   /** Whether the name belongs to an agent, as far as this node can tell by itself. */
   isOfAgent(name: string): boolean;
   look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]>;
+  /** Asks that these documents belong to no agent. Resolves with false if the validators cannot note that yet. */
+  exempt(names: readonly string[], options?: OrderingOptions): Promise<boolean>;
   read(name: string, after: number): Promise<UpdatesPage>;
   /** Resolves with undefined if the generation or the position is gone. */
   append(write: Write): Promise<Appended | undefined>;

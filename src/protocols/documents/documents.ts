@@ -47,7 +47,7 @@ export interface OpenDocumentOptions {
    *
    * @remarks
    * A document with content stays durable until it is deleted. One that a client opens is durable too. If its name lies
-   * below several agents, it belongs to the nearest.
+   * below several agents, it belongs to the nearest. A document that comes straight from 0.1.0 belongs to none.
    *
    * With this option, the errors are `NO_QUORUM` or `UNKNOWN_OUTCOME` without a quorum, and `LIMIT_EXCEEDED` if the
    * storage is full. Without it, nodes continue with their own copies, which may be behind, and hand in their edits

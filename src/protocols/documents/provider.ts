@@ -24,6 +24,7 @@ import { checkOpen, checkSync, type DocumentsParts, type Member, type Opening } 
 import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
 import { openChannel } from './route.ts';
+import { Standings } from './standings.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
@@ -38,6 +39,7 @@ export class Provider {
   readonly guests: Guests;
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
+  readonly #standings: Standings;
   readonly #roomParts: RoomParts;
   readonly #rooms = new Map<string, Room>();
   readonly #links = new Map<NodeId, Link>();
@@ -61,8 +63,9 @@ export class Provider {
         log: (level, message, data) => logger[level](message, data),
         onError: (error) => onError(error, 'documents'),
       });
+    this.#standings = new Standings(archive, this.store.unmarked);
     this.review = new Review({
-      ...{ archive, clock, held: holders.held },
+      ...{ archive, standings: this.#standings, clock, held: holders.held },
       drop: (key) => this.#drop(key),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
@@ -137,13 +140,13 @@ export class Provider {
     await untilAborted(archive.whenStarted(), signal);
     const isOfAgent = archive.isOfAgent(name);
     let found: Standing[] | undefined;
-    if (durable) found = await archive.look([name], { signal });
+    if (durable) found = await this.#standings.look([name], { signal });
     else if (archive.isReachable()) {
       const timeoutMs = isOfAgent ? Math.min(Math.max(waitMs, askMs), longestLookMs) : askMs;
-      found = await archive.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
+      found = await this.#standings.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
     }
     const generation = Math.max(found?.[0]?.generation ?? 0, ...this.#holders.keysOf(name).map(generationIn));
-    return { key: keyOf(name, generation), isDurable: durable || isOfAgent || found?.[0]?.isDurable === true };
+    return { key: keyOf(name, generation), isDurable: durable || this.#standings.isDurable(name, found?.[0]) };
   }
 
   /** Closes and removes the copy of a document that was deleted. */

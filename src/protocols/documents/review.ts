@@ -8,12 +8,14 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { type DocumentArchive, type Standing, unavailable } from './archive.ts';
 import { generationIn, nameIn } from './keys.ts';
+import type { Standings } from './standings.ts';
 
 /** The pause between two reviews of all copies, which grows with their number, and that after a failure. */
 const reviewMs = { least: 30_000, perCopy: 30, again: 2_000 };
 
 export interface ReviewParts {
   readonly archive: DocumentArchive;
+  readonly standings: Standings;
   readonly clock: Clock;
   readonly held: ReadonlySet<string>;
   readonly drop: (key: string) => Promise<void>;
@@ -68,18 +70,18 @@ export class Review {
   }
 
   async #run(): Promise<void> {
-    const { archive, drop, handIn } = this.#parts;
+    const { archive, standings, drop, handIn } = this.#parts;
     if (this.#isRunning || !archive.isReachable()) return this.#runIn(reviewMs.again);
     const keys = [...this.#due];
     this.#due.clear();
     this.#isRunning = true;
     await this.#attempt(keys, async () => {
-      const standings = await archive.look(keys.map(nameIn));
+      const found = await standings.look(keys.map(nameIn));
       const durable = new Map<string, number>();
       for (const [index, key] of keys.entries()) {
-        const { generation, last, isDurable } = standings[index] as Standing;
+        const { generation, last } = found[index] as Standing;
         if (generation > generationIn(key)) await this.#settle(key, () => drop(key));
-        else if (isDurable || archive.isOfAgent(nameIn(key))) durable.set(key, last);
+        else if (standings.isDurable(nameIn(key), found[index])) durable.set(key, last);
         else this.problems.delete(key);
       }
       for (const [key, last] of durable) {

@@ -51,6 +51,8 @@ it.each([
   await using sim = await simulateMesh({ nodes: 3 });
   const [a, b, c] = sim.nodes;
   await host(a).get('bob').write('stays');
+  await a.agents.start('notes', { id: 'notes/ada' });
+  await a.agents.stop('notes/ada');
   await write(c, name, 'secret');
   const open = await b.documents.open(name);
   expect(open.getText().toString()).toBe('secret');

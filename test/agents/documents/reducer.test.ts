@@ -23,34 +23,48 @@ function rig(format?: number) {
 
 const names = ['a', 'a/b', 'a/b/c', 'a/bc', 'a/c', 'ab', 'b'];
 const step = fc.tuple(
-  fc.constantFrom('append', 'append', 'compact', 'delete', 'agent', 'prefix'),
+  fc.constantFrom('append', 'append', 'compact', 'delete', 'agent', 'prefix', 'exempt'),
   fc.constantFrom(...names),
 );
 
-it('keeps what was appended since the last deletion, and lets no older generation in', () => {
-  const property = fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
-    const { send, read } = rig();
-    const model = new Map(names.map((name) => [name, [] as number[]]));
-    for (const [index, [verb, name]] of steps.entries()) {
-      const before = new Map(names.map((one) => [one, read(one).generation]));
-      const target = { name, generation: before.get(name), after: read(name).last };
-      if (verb === 'append') model.get(name)?.push(index);
-      if (verb === 'append' || verb === 'compact')
-        send(verb, { ...target, update: encodeValue(verb === 'append' ? [index] : model.get(name)) });
-      else if (verb === 'delete') send(verb, { name });
-      else send('disown', { name, scope: verb });
-      for (const [one, generation] of before) {
-        const hits = { delete: one === name, agent: `${one}/`.startsWith(`${name}/`), prefix: one.startsWith(name) };
-        if (hits[verb as keyof typeof hits]) {
-          model.set(one, []);
-          expect(send('append', { name: one, generation, after: 0, update: encodeValue([-1]) })).toBeUndefined();
-        } else expect(read(one).generation).toBe(generation);
-        expect(read(one).updates.flatMap(decoded)).toEqual(model.get(one));
+it.each([7, 8])(
+  'keeps what was appended since the last deletion, and lets no older generation in: format %i',
+  (format) => {
+    const property = fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
+      const { send, read } = rig(format);
+      const [exempt, deleted] = [new Set<string>(), new Set<string>()];
+      const model = new Map(names.map((name) => [name, [] as number[]]));
+      for (const [index, [verb, name]] of steps.entries()) {
+        if (verb === 'exempt') {
+          const { generation, last } = read(name);
+          if (format === 8 && !deleted.has(name) && (generation === 0 || last === 0)) exempt.add(name);
+          expect(send(verb, { names: [name] })).toBe(format === 8 ? undefined : 'INVALID_ARGUMENT');
+          continue;
+        }
+        const before = new Map(names.map((one) => [one, read(one).generation]));
+        const target = { name, generation: before.get(name), after: read(name).last };
+        if (verb === 'append') model.get(name)?.push(index);
+        if (verb === 'append' || verb === 'compact')
+          send(verb, { ...target, update: encodeValue(verb === 'append' ? [index] : model.get(name)) });
+        else if (verb === 'delete') send(verb, { name });
+        else send('disown', { name, scope: verb });
+        for (const [one, generation] of before) {
+          const agent = !exempt.has(one) && `${one}/`.startsWith(`${name}/`);
+          // No agent exists here, so in format 8 a prefix takes nothing.
+          const hits = { delete: one === name, agent, prefix: format === 7 && one.startsWith(name) };
+          if (hits[verb as keyof typeof hits]) {
+            if (verb === 'delete' || model.get(one)?.length) deleted.add(one);
+            exempt.delete(one);
+            model.set(one, []);
+            expect(send('append', { name: one, generation, after: 0, update: encodeValue([-1]) })).toBeUndefined();
+          } else expect(read(one).generation).toBe(generation);
+          expect(read(one).updates.flatMap(decoded)).toEqual(model.get(one));
+        }
       }
-    }
-  });
-  fc.assert(property, { seed: 1, numRuns: 50 });
-});
+    });
+    fc.assert(property, { seed: 1, numRuns: 50 });
+  },
+);
 
 it('leaves two small rows of a long document, which keep its copies out for good', () => {
   const { machine, send } = rig();

@@ -51,8 +51,29 @@ it.each(['step', 'code'])('a run whose %s ends its process fails, and can be run
   expect([await mail.result(), await idle.result()]).toEqual([undefined, 1]);
   expect(await order.steps()).toMatchObject([{ state: 'undone' }]);
   expect(undone).toEqual(['before']);
+  await expect(order.resume()).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
   await scene.deploy({ poison: (flow: Flow) => flow.step('before', () => 'fixed') });
   expect(await scene.resultOf(await poison.rerun())).toBe('fixed');
+  await expect(poison.resume()).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+});
+
+it.each([1, 200])('a run that has ended its processes after %i steps is resumed under its id', async (steps) => {
+  const scene = new Scene();
+  let [reads, isFixed] = [0, false];
+  const keys: string[] = [];
+  const work = async (flow: Flow) => {
+    await flow.map(Array(steps).fill(0), () => flow.step('read', () => ++reads), { concurrency: 200 });
+    await flow.step('charge', ({ key }) => keys.push(key), { undo: () => undefined });
+    return flow.step('explode', () => (isFixed ? 'fixed' : scene.crash()));
+  };
+  const run = await scene.client.start('work');
+  await keepRestarting(scene, { work });
+  await expect(run.result()).rejects.toMatchObject({ data: { state: 'failed' } });
+  isFixed = true;
+  await scene.deploy({ work });
+  await run.resume();
+  expect([await scene.resultOf(run), reads, new Set(keys).size]).toEqual(['fixed', steps, 2]);
+  expect(await scene.client.list()).toMatchObject([{ id: run.id, state: 'done' }]);
 });
 
 it('a run whose code ends its process before it reaches its steps can be cancelled', async () => {

@@ -56,11 +56,12 @@ it('waits while its run has no host', async () => {
 
 it.each([
   ['method', false, 'throws', /^HANDLER_FAILED no luck$/, 3_000],
+  ['method', true, 'throws', /^HANDLER_FAILED no luck$/, 3_000],
   ['method', false, 'is cancelled', /^HANDLER_FAILED .*was cancelled/, 3_000],
   ['method', false, 'returns', /^HANDLER_FAILED .*left the stream open/, 3_000],
-  ['workflow', true, 'throws', /^HANDLER_FAILED no luck$/, 3_000],
-  ['workflow', true, 'throws much', /^HANDLER_FAILED x{100}/, 3_000],
-  ['workflow', true, 'is cancelled', /^HANDLER_FAILED .*was cancelled/, 3_000],
+  ['workflow', true, 'throws', /^HANDLER_FAILED no luck$/, 73_000],
+  ['workflow', true, 'throws much', /^HANDLER_FAILED x{100}/, 73_000],
+  ['workflow', true, 'is cancelled', /^HANDLER_FAILED .*was cancelled/, 73_000],
   ['workflow', true, 'returns', /^HANDLER_FAILED .*left the stream open/, 33_000],
   ['workflow', false, 'throws', /^HANDLER_FAILED no luck$/, 33_000],
 ] as const)('fails if a %s leaves it open (token: %s) and %s', async (kind, hasToken, end, error, withinMs) => {
@@ -135,6 +136,16 @@ it.each([
   await tasks.add({ input: 1, attempts: 2, backoffMs: 200_000 });
   void tasks.work(({ token }) => stream.pipeFrom(model(), { token }).then(() => null));
   expect(await outcome).toBe(expected);
+});
+
+it('waits for a fallback after a task with a token has failed', async () => {
+  const { sim, mesh, stream, model, outcome } = await scene();
+  const tasks = mesh.coordination.tasks('replies');
+  await tasks.add({ input: 'first', attempts: 1 });
+  void tasks.work(({ token }) => stream.pipeFrom(model(), { token }).then(() => null));
+  await sim.advance(55_000);
+  await tasks.add({ input: 'fallback' });
+  expect(await outcome).toBe('whole');
 });
 
 it('waits for an alarm whose pauses have grown long', async () => {

@@ -143,6 +143,8 @@ export const journalCommands = v.variant('kind', [
     reused: whole(0, maxCalls),
     version: v.optional(whole(1)),
     generated: flag,
+    /** The new run takes the place of the original, which has failed. `as` is then `id`. */
+    resumes: flag,
   }),
   /** Announces the workflows that this node serves. It must repeat that within `leaseMs`, or its runs move on. */
   v.strictObject({

@@ -22,6 +22,9 @@ interface Budget {
   left: number;
 }
 
+/** A resumed run has given its id to its rerun. It is forgotten, but its rows stay until they are copied. */
+const isResumed = ({ id, rerunAs }: Run): boolean => rerunAs === id;
+
 /** Cancels an open run that is not being undone yet. */
 export function cancel(change: Change, run: Run, node: NodeId): void {
   add(change.rows, run, { kind: 'cancel', at: change.time, node });
@@ -59,7 +62,7 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
   const { rows, runs, time } = change;
   const source = runs.get(run.source as number);
   // Their agent was deleted, so this run is about to go too.
-  if (source === undefined || source.isForgotten) return true;
+  if (source === undefined || (source.isForgotten && !isResumed(source))) return true;
   for (; run.copying < source.length && run.settled < run.reused; run.copying += 1) {
     if (budget.left <= 0) return false;
     budget.left -= copyCost;
@@ -74,6 +77,7 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
   }
   run.copying = undefined;
   source.copiers -= 1;
+  if (isResumed(source)) change.deferred.add(source);
   assign(change, run);
   return true;
 }
@@ -96,7 +100,7 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
 
 /** Returns true if no row is left to delete. */
 function dropSome(change: Change, run: Run, budget: Budget): boolean {
-  if (run.ended === undefined || mayReopen(run)) return true;
+  if (run.ended === undefined || mayReopen(run) || (isResumed(run) && run.copiers > 0)) return true;
   const { rows, runs } = change;
   for (const [key] of run.mailbox === undefined ? [] : rows.range(mailRows, [run.mailbox])) {
     if (budget.left <= 0) return false;

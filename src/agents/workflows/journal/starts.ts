@@ -181,10 +181,16 @@ export function rerun(
   change: Change,
   node: NodeId,
   source: Run,
-  { id, as, reused, version = 0, generated }: JournalCommand & { kind: 'journal.rerun' },
+  { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
 ): Answer {
   const { rows, runs, time } = change;
-  const known = findKept(change, as);
+  if (resumes) {
+    // Another request has resumed the run already.
+    if (source.ended === undefined || source.ended === 'done') return done();
+    const isResumable = source.ended === 'failed' && source.rerunAs === undefined && agentOf(source) === undefined;
+    if (!isResumable || as !== id) return refused('NOT_PERMITTED', { id, reason: 'ended', state: source.ended });
+  }
+  const known = resumes ? undefined : findKept(change, as);
   if (known !== undefined) {
     const isSame = known.rerunOf === id && (known.continued > 0 || known.source === source.number);
     return isSame ? done() : refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
@@ -209,6 +215,12 @@ export function rerun(
   source.copiers += 1;
   change.deferred.add(run);
   if (isOpen) replace(change, node, source, run);
+  if (resumes) {
+    // Steps that were undone run again, and must not repeat their keys.
+    Object.assign(run, { isGenerated: source.isGenerated, isReused: true, isLarge: true, rerunOf: source.rerunOf });
+    run.firstInput = source.firstInput;
+    forget(change, source);
+  }
   return done();
 }
 

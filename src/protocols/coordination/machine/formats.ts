@@ -46,6 +46,10 @@ export interface Features {
   readonly failedAlarms: boolean;
   /** The saves and deletions of agents have events. */
   readonly saveEvents: boolean;
+  /** Only agents that exist take documents along in a deletion by prefix, and a document can be exempt. */
+  readonly realOwners: boolean;
+  /** A stream that was opened with a token waits out its grace time after its work has failed. */
+  readonly streamFallbacks: boolean;
 }
 
 const inFormat6: Features = {
@@ -60,8 +64,11 @@ const inFormat6: Features = {
   expiresReplies: false,
   failedAlarms: false,
   saveEvents: false,
+  realOwners: false,
+  streamFallbacks: false,
 };
 const inFormat7: Features = {
+  ...inFormat6,
   stamps: true,
   taskOutcomes: true,
   taskDelivery: true,
@@ -74,8 +81,9 @@ const inFormat7: Features = {
   failedAlarms: true,
   saveEvents: true,
 };
+const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true };
 
-export const featuresOf = (format: number): Features => (format >= 7 ? inFormat7 : inFormat6);
+export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
 
 interface Request {
   readonly kind: string;
@@ -90,6 +98,7 @@ interface Request {
 export function isKnownIn(format: number, request: Request): boolean {
   const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
+  if (kind === 'documents.exempt' || kind === 'states.keep' || 'resumes' in request) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'tasks.add') return !('epoch' in request);

@@ -13,6 +13,7 @@ import { GuardedDocument } from '../../../crdt/documents/guarded-document.ts';
 import { defaultMaxBytes } from '../../../crdt/documents/limits.ts';
 import { type ChunkStore, isDamage, MemoryChunkStore } from '../../../storage/chunk-store.ts';
 import {
+  isUnmarked,
   listDocuments,
   type OpenDocuments,
   readDocument,
@@ -41,6 +42,8 @@ const hungMs = 10_000;
 const hung = `the disk has not answered for ${hungMs / 1000} s`;
 
 export class DocumentStore {
+  /** The copies that may be older than the rule that agents own documents. `list` finds them. */
+  readonly unmarked = new Set<string>();
   readonly #parts: DocumentStoreParts;
   readonly #openStore: OpenDocuments;
   readonly #alarm: Alarm;
@@ -78,7 +81,13 @@ export class DocumentStore {
   async list(): Promise<string[]> {
     this.#checkRunning();
     const list = async (): Promise<string[]> => {
-      const stored = await this.#use(listDocuments);
+      const stored = await this.#use((store) => {
+        const names = listDocuments(store);
+        for (const name of names) {
+          if (isUnmarked(store, name) && readPosition(store, name) === undefined) this.unmarked.add(name);
+        }
+        return names;
+      });
       return [...new Set([...stored, ...this.#unwritten.keys(), ...this.#open.keys()])].sort();
     };
     return this.#unlessHung(this.#enqueue(list));
@@ -131,6 +140,7 @@ export class DocumentStore {
         writePosition(store, name, undefined);
         return removeDocument(store, name);
       });
+      this.unmarked.delete(name);
       return this.#unwritten.delete(name) || wasStored;
     };
     return this.#unlessHung(this.#enqueue(remove));

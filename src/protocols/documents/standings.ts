@@ -1,0 +1,34 @@
+/**
+ * Asks the validators about documents. First it reports this node's copies from before agents owned documents, so that
+ * no agent adopts one by its name, and takes it along when it is deleted.
+ */
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { DocumentArchive, Standing } from './archive.ts';
+
+export class Standings {
+  readonly #archive: DocumentArchive;
+  /** Names leave this set when the validators have refused to exempt them. */
+  readonly #unmarked: Set<string>;
+
+  constructor(archive: DocumentArchive, unmarked: Set<string>) {
+    this.#archive = archive;
+    this.#unmarked = unmarked;
+  }
+
+  async look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]> {
+    const unreported = (found: Standing[]): string[] =>
+      names.filter((name, at) => this.#unmarked.has(name) && !found[at]?.isExempt);
+    const before = await this.#archive.look(names, options);
+    const due = unreported(before);
+    if (due.length === 0 || !(await this.#archive.exempt(due, options))) return before;
+    const after = await this.#archive.look(names, options);
+    for (const name of unreported(after)) this.#unmarked.delete(name);
+    return after;
+  }
+
+  /** Whether the validators should keep a document. `standing` is undefined if they have not answered. */
+  isDurable(name: string, standing: Standing | undefined): boolean {
+    const isExempt = standing === undefined ? this.#unmarked.has(name) : standing.isExempt;
+    return standing?.isDurable === true || (!isExempt && this.#archive.isOfAgent(name));
+  }
+}
