@@ -16,13 +16,16 @@ afterAll(() => rmSync(folder, { recursive: true }));
 /** Returns the file of an adapter, in an application whose framework has only this code. */
 function beside(name: string, adapter: string, version: string, code = ''): string {
   const home = mkdtempSync(join(folder, 'app-'));
-  cpSync(join(folder, 'dist'), join(home, 'dist'), { recursive: true, filter: (path) => !path.endsWith('.map') });
+  cpSync(join(folder, 'dist'), join(home, 'quorate/dist'), {
+    recursive: true,
+    filter: (path) => !path.endsWith('.map'),
+  });
   const framework = join(home, 'node_modules', name);
   mkdirSync(framework, { recursive: true });
   const exports = { '.': './index.mjs', './*': './index.mjs' };
   writeFileSync(join(framework, 'package.json'), JSON.stringify({ version, exports }));
   writeFileSync(join(framework, 'index.mjs'), `export const version = '${version}'; ${code}`);
-  return join(home, `dist/${adapter}.js`);
+  return join(home, `quorate/dist/${adapter}.js`);
 }
 const run = (file: string) => spawnSync(process.execPath, [file], { encoding: 'utf8' });
 
@@ -48,6 +51,18 @@ test('the check survives bundling, and needs nothing of Node.js', async () => {
   const { outputFiles } = await build({ entryPoints, bundle: true, write: false, logLevel: 'error' });
   const page = () => runInNewContext(outputFiles[0]?.text ?? '', { TextEncoder, TextDecoder, console: { warn() {} } });
   expect(page).toThrow('quorate/react needs react >=18.2.0 <20.0.0. The installed 17.0.2 lacks');
+});
+
+test('a bundle is not judged by the version that lies beside it', async () => {
+  const outfile = join(beside('ai', 'ai-sdk', '6.0.0'), '../../../server.mjs');
+  await build({
+    entryPoints: [join(folder, 'dist/ai-sdk.js')],
+    bundle: true,
+    format: 'esm',
+    external: ['node:*'],
+    outfile,
+  });
+  expect(run(outfile)).toMatchObject({ status: 0, stderr: '' });
 });
 
 test('no import of a framework goes unchecked', () => {

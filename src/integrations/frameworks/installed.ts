@@ -6,8 +6,9 @@ import { attempt, codeOf } from '../../base/catching.ts';
  */
 export function installedVersion(name: string): string | undefined {
   const fs = globalThis.process?.getBuiltinModule?.('node:fs');
-  const here: string | undefined = import.meta.url;
-  if (fs === undefined || !here?.startsWith('file:')) return undefined;
+  const here = import.meta.url;
+  // The bundle of an application may contain another version than the one that lies beside it.
+  if (fs === undefined || !/^file:.*\/quorate\/dist\/[^/]+$/.test(here)) return undefined;
   for (const folders = here.split('/').slice(0, -1); folders.length > 2; folders.pop()) {
     const file = new URL([...folders, 'node_modules', name, 'package.json'].join('/'));
     // The file may be absent, or the process may have no permission to look.
