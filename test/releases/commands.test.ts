@@ -65,8 +65,7 @@ const more: Readonly<Record<Release, readonly string[]>> = {
     ...['lock show held', 'lock list', 'claims', 'counter c', 'workflows'],
   ],
   ca58568b: [
-    'inspect judge',
-    'access grant {"subject":"ada","agents":["judge"]}',
+    'access grant ada {"agents":["judge"]}',
     'access revoke ada',
     'access rotate-signing-key',
     'keygen --encryption',

@@ -53,7 +53,7 @@ function wholeText(file: string, seen = new Set<string>()): string {
 const covered = new Set(globSync(join(root, 'examples/*.ts')).map((file) => wholeText(file)));
 
 describe.each(releases.toReversed())('%s', (release) => {
-  const sources = sourcesOf(release, 'examples', 'tsconfig.json');
+  const sources = sourcesOf(release, ':!src', ':!test', ':!docs');
   afterAll(() => sources[Symbol.dispose]());
   const project = join(sources.folder, 'examples');
   const examples = globSync('*.ts', { cwd: project }).sort();
