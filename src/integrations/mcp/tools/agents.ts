@@ -1,7 +1,7 @@
 /** Tools that reach other agents of the mesh. */
 import * as z from 'zod';
 import { QuorateError } from '../../../base/errors.ts';
-import { maxDepth } from '../../../base/value.ts';
+import { maxDepth, type Value } from '../../../base/value.ts';
 import { isInternal, refuseInternal } from '../../../control/internal-names.ts';
 import { plainValue } from '../../../control/json.ts';
 import { untagged } from '../../../control/json-form.ts';
