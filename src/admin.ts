@@ -21,6 +21,8 @@ export {
   type ArchivedGroup,
   type ArchiveRestoreOptions,
   listArchive,
+  promoteInArchive,
+  type RestoredFromArchive,
   restoreFromArchive,
   type VerifiedArchive,
   verifyArchive,
@@ -31,6 +33,7 @@ export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
 export { vacantDataDir } from './node/site/vacant-data-dir.ts';
 export { validatorDataDir } from './node/site/validator-data-dir.ts';
+export type { ArchiveRole } from './protocols/coordination/archive/role.ts';
 export type {
   ArchiveHealth,
   AwaitedCandidate,

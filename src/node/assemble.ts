@@ -138,7 +138,11 @@ export async function assemble<Custom>(
   const agents = registry as unknown as LocalRegistry;
   const stores = platform.stores();
   lifecycle.add('shared entries', () => stores.stop());
-  const settled: typeof platform.settled = (options) => platform.settled(options);
+  const settled: typeof platform.settled = (how) =>
+    // A disk that ends with its container keeps only what the validator can still archive.
+    options.archive?.takeOver === true
+      ? platform.settled(how).then(() => coordination.tools.client.assertRunning())
+      : platform.settled(how);
   const receipts = new SharedReceipts({
     entries: stores.entries,
     former: platform.former,

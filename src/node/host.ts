@@ -1,7 +1,7 @@
 import type { OpenStates } from '../agents/states/own-store.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { Network } from '../p2p/network.ts';
-import type { MakeArchive } from '../protocols/coordination/archive/archive.ts';
+import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../protocols/coordination/archive/archive.ts';
 import type { Room } from '../protocols/coordination/storage/quota-declaration.ts';
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
@@ -24,7 +24,7 @@ export interface Host {
   /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
   /** Undefined unless the options name an archive. */
-  readonly makeArchive?: MakeArchive | undefined;
+  readonly makeArchive?: ((source: ArchiveSource, owner: ArchiveOwner) => ValidatorArchive) | undefined;
   /** Persists exclusions and network keys. Undefined if the node persists nothing. */
   readonly admission?: AdmissionFile | undefined;
   /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */

@@ -31,9 +31,10 @@ import type { MeshStatus } from './health/status.ts';
 import { localPlatform } from './modes/local.ts';
 import { type Environment, Node } from './node.ts';
 import type { MeshOptions, ResolvedOptions } from './options.ts';
-import type { MeshEvents } from './parts.ts';
+import type { Assembly, MeshEvents, MeshParts } from './parts.ts';
 import { resolveOptions } from './resolve-options.ts';
 import { reused } from './reuse.ts';
+import type { SecondNode } from './site/standby-validator.ts';
 import { openTelemetry } from './telemetry/open-telemetry.ts';
 
 export type { MeshEvents } from './parts.ts';
@@ -172,7 +173,8 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
    *
    * Before all that, it moves its agents as `drain` does. With an archive, it waits up to 5 s for its changes to get
-   * there, so a script should call it before it exits.
+   * there, so a script should call it before it exits. It logs an error if some did not, which the event `stopped` has as
+   * `unarchived`. With `archive.takeOver` it waits up to 30 s, and rejects with that error: `ARCHIVE_UNAVAILABLE`.
    *
    * Idempotent. Resolves when everything is closed.
    */
@@ -235,18 +237,25 @@ const thisMachine: Environment = {
   },
   commit: currentCommit,
   telemetry: (options) => openTelemetry(options, version),
-  async assemble(assembly) {
-    const { mode, signal } = assembly.options;
-    if (mode === 'local') return assemble(assembly, localPlatform(assembly));
-    // Loaded lazily, because a single-process mesh does not need libp2p.
-    const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
-    return assembleOnSite(assembly, async (options) => {
-      const node = new Node(options, thisMachine);
-      await node.start();
-      const ended = new Promise<QuorateError | undefined>((resolve) => {
-        for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
-      });
-      return { ended, stepDown: () => node.stepDown(), stop: () => node.stop() };
-    });
-  },
+  assemble: (assembly) => assembleHere(assembly, assembly.options.archive?.takeOver === true),
 };
+
+async function assembleHere<Custom>(assembly: Assembly<Custom>, takesOver: boolean): Promise<MeshParts<Custom>> {
+  const { mode, signal } = assembly.options;
+  if (mode === 'local') return assemble(assembly, localPlatform(assembly));
+  // Loaded lazily, because a single-process mesh does not need libp2p.
+  const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
+  const takeOver = async (dataDir: string): Promise<void> =>
+    (await import('./backup/take-over.ts')).takeOver(assembly, dataDir);
+  return assembleOnSite(assembly, startStandby, takesOver ? takeOver : undefined);
+}
+
+/** Starts the machine's validator for a process that has left it. It must not take the mesh back from a successor. */
+async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
+  const node = new Node(options, { ...thisMachine, assemble: (assembly) => assembleHere(assembly, false) });
+  await node.start();
+  const ended = new Promise<QuorateError | undefined>((resolve) => {
+    for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
+  });
+  return { ended, stepDown: () => node.stepDown(), stop: () => node.stop() };
+}

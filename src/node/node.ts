@@ -6,7 +6,8 @@ import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Access } from '../base/access/access.ts';
-import { QuorateError } from '../base/errors.ts';
+import { reportUnless } from '../base/catching.ts';
+import { QuorateError, stopped } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { Log } from '../base/reporting/log.ts';
@@ -74,6 +75,9 @@ export class Node<Custom> {
   #parts: MeshParts<Custom> | undefined;
   #stopping: Promise<void> | undefined;
   #failure: QuorateError | undefined;
+  #unarchived: QuorateError | undefined;
+  /** Set once another node takes over. Aborting it ends the watch of that node. */
+  #retirement: AbortController | undefined;
   #isDrained = false;
   #health: HealthWatch | undefined;
 
@@ -106,6 +110,11 @@ export class Node<Custom> {
       lifecycle: this.#lifecycle,
       events: this.#events,
       fail: (error) => this.#fail(error),
+      retire: (untilAbandoned) => void this.#retire(untilAbandoned),
+      onUnarchived: (error) => {
+        this.#unarchived = error;
+        this.#log.of('node').error(error.message, { code: error.code });
+      },
       telemetry,
       log: this.#log,
       onError: this.#onError,
@@ -293,6 +302,7 @@ export class Node<Custom> {
       facts: () => ({
         state: this.#state,
         isDrained: this.#isDrained,
+        isReplaced: this.#retirement !== undefined,
         mode: this.#options.mode,
         coordination: coordination.status(),
         isPinned: this.#options.coordination.group !== undefined,
@@ -314,7 +324,9 @@ export class Node<Custom> {
 
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
-    return this.#stopping;
+    if (this.#options.archive?.takeOver !== true) return this.#stopping;
+    // Without a lasting disk, what the archive lacks is lost.
+    return this.#stopping.then(() => this.#unarchived && Promise.reject(this.#unarchived));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -323,12 +335,33 @@ export class Node<Custom> {
 
   async #stop(): Promise<void> {
     this.#state = 'stopping';
+    this.#retirement?.abort(stopped());
     await this.#lifecycle.stop();
     this.#log.stop();
     this.#faultBoundary.stop();
     this.#state = 'stopped';
     this.#health?.stop();
-    this.#events.emit('stopped', { error: this.#failure });
+    this.#events.emit('stopped', { error: this.#failure, ...(this.#unarchived && { unarchived: this.#unarchived }) });
+  }
+
+  /** A process that ended now would be restarted, and would take the mesh back. So it ends only if nobody has the mesh. */
+  async #retire(untilAbandoned: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    // A node that is still starting is asked again.
+    if (this.#state !== 'running' || this.#parts === undefined) return;
+    const location = this.#options.archive?.url ?? '';
+    const release = holdProcess();
+    this.#state = 'stopping';
+    this.#retirement = new AbortController();
+    this.#log.of('node').warn(`Another node takes over this mesh through ${location}. This one serves no more.`);
+    this.#events.emit('replaced', { location });
+    await this.#lifecycle.stop();
+    await untilAbandoned(this.#retirement.signal).catch(
+      reportUnless(this.#onError, 'watching the successor', 'STOPPED'),
+    );
+    release();
+    if (this.#retirement.signal.aborted) return;
+    const message = `The node that took over this mesh no longer writes to ${location}. Start this process again, so that it takes the mesh back.`;
+    this.#fail(new QuorateError('STOPPED', message, { location, reason: 'replaced' }));
   }
 
   #fail(error: QuorateError): void {
@@ -336,7 +369,7 @@ export class Node<Custom> {
     this.#failure = error;
     this.#log.of('node').error(error.message, { code: error.code });
     // During startup, `start` stops the node and throws the error itself. No other code has the node yet.
-    if (this.#parts !== undefined) void this.stop();
+    if (this.#parts !== undefined) this.#stopping ??= this.#stop();
   }
 
   get #running(): MeshParts<Custom> {

@@ -109,6 +109,13 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
          * @defaultValue `3600000` (1 hour)
          */
         readonly coldAfterMs?: number;
+        /**
+         * For a mesh in one container that has no lasting disk. An empty node asks the running one to hand over, through
+         * the store, or restores by itself if that is gone. `createMesh` resolves when it has the mesh. The node confirms
+         * nothing once the store has been out of reach for about ten seconds. See docs/operations/containers.md.
+         * @defaultValue `false`
+         */
+        readonly takeOver?: boolean;
       };
   /**
    * Encrypts the data directory and the archive. Create a key with `quorate keygen --encryption`, and give it to every
@@ -387,7 +394,14 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly capacity: Readonly<Record<string, number>>;
   readonly measureCapacity: boolean;
   readonly dataDir: string | undefined;
-  readonly archive: { readonly url: string; readonly keepMs: number; readonly coldAfterMs: number } | undefined;
+  readonly archive:
+    | {
+        readonly url: string;
+        readonly keepMs: number;
+        readonly coldAfterMs: number;
+        readonly takeOver?: boolean | undefined;
+      }
+    | undefined;
   /** Only the option. `readEncryptionKeys` adds the variables. */
   readonly encryptionKey: string | readonly string[] | undefined;
   readonly listen: readonly string[];

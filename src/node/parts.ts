@@ -68,8 +68,16 @@ export interface MeshEvents {
   health: { readonly finding: Finding; readonly ended: boolean };
   /** Another node defines one of this node's variables differently, and its definition prevails. */
   definitionConflict: { readonly variable: string; readonly error: QuorateError };
-  /** The mesh has stopped. `error` is set if it had to, for example because another process uses its identity. */
-  stopped: { readonly error: QuorateError | undefined };
+  /**
+   * Another node takes over the mesh (`archive.takeOver`). This one serves no more, but stays alive until `stop`, so that
+   * no process manager restarts it. If the other node goes away, this one emits `stopped` with an error.
+   */
+  replaced: { readonly location: string };
+  /**
+   * The mesh has stopped. `error` is set if it had to, for example because another process uses its identity.
+   * `unarchived` is set if the archive lacks changes that were confirmed.
+   */
+  stopped: { readonly error: QuorateError | undefined; readonly unarchived?: QuorateError };
 }
 
 const eventNames = Object.keys({
@@ -87,6 +95,7 @@ const eventNames = Object.keys({
   undelivered: true,
   health: true,
   definitionConflict: true,
+  replaced: true,
   stopped: true,
 } satisfies Record<keyof MeshEvents, true>);
 
@@ -173,6 +182,10 @@ export interface Assembly<Custom> {
   readonly stoppedBeside?: (() => Promise<readonly StoppedNode[]>) | undefined;
   /** Stops the mesh after a fatal error. */
   readonly fail: (error: QuorateError) => void;
+  /** Stops the parts for a successor. `untilAbandoned` resolves when no successor runs any more. */
+  readonly retire: (untilAbandoned: (signal: AbortSignal) => Promise<void>) => void;
+  /** Tells `stop` that the archive lacks changes. */
+  readonly onUnarchived: (error: QuorateError) => void;
   /** Undefined if telemetry is off. */
   readonly telemetry?: NodeTelemetry | undefined;
   readonly log: Log;

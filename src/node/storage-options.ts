@@ -7,7 +7,10 @@ import { archiveFolder, archiveVariable, problemWithArchiveUrl } from '../storag
 import { stateDirectory } from '../storage/state-directory.ts';
 import type { MeshOptions, ResolvedOptions } from './options.ts';
 
-export type StorageOptions = Pick<MeshOptions, 'mode' | 'dataDir' | 'archive' | 'encryptionKey'>;
+export type StorageOptions = Pick<
+  MeshOptions,
+  'mode' | 'dataDir' | 'archive' | 'encryptionKey' | 'bootstrap' | 'allow' | 'coordination'
+>;
 
 const hourMs = 3_600_000;
 const atLeast = (ms: number, problem: string) => v.pipe(v.number(problem), v.minValue(ms, problem));
@@ -15,6 +18,7 @@ const archiveSchema = v.object({
   url: custom<string>(problemWithArchiveUrl),
   keepMs: v.optional(atLeast(60_000, 'must be at least a minute (60000 ms)'), 7 * 24 * hourMs),
   coldAfterMs: v.optional(atLeast(0, 'must be 0 or more milliseconds, or Infinity'), hourMs),
+  takeOver: v.optional(v.boolean('must be true or false')),
 });
 
 const isLocal = ({ mode = 'local' }: StorageOptions): boolean => mode === 'local';
@@ -43,9 +47,18 @@ export function storageProblems(options: StorageOptions, env: NodeJS.ProcessEnv)
   if (parsed.success && isLostWithNode(parsed.output.url, options.dataDir, env)) {
     found['url'] = 'must be outside the data directory, or it is lost with it. Choose a bucket, or a shared disk';
   }
+  if (parsed.success && parsed.output.takeOver === true && !isReplaceable(options)) {
+    found['takeOver'] =
+      "is for a mesh on one machine, whose node gets a new id each time. It needs mode: 'cluster', without bootstrap, allow, coordination.validators, coordination.group and coordination.durable: false";
+  }
   const source = given === undefined ? archiveVariable : 'archive';
   for (const [name, problem] of Object.entries(found)) problems[name === 'url' ? source : `archive.${name}`] = problem;
   return { ...problems, ...unknownIn(archive, archiveSchema.entries, 'createMesh', 'archive.') };
+}
+
+function isReplaceable({ mode, bootstrap, allow, coordination }: StorageOptions): boolean {
+  const isNamed = (allow ?? coordination?.validators ?? coordination?.group) !== undefined;
+  return mode === 'cluster' && !bootstrap?.length && !isNamed && coordination?.durable !== false;
 }
 
 const inLocalMode = "in mode 'local', which keeps everything in memory. Add mode: 'cluster'";

@@ -334,8 +334,8 @@ function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   return delayMs;
 }
 
-/** The storage of a simulated node: its validator's log and stores, its feed journal and its documents. */
-class SimulatedDisk implements ValidatorFiles {
+/** The storage of a simulated node: its validator's log and stores, its feed journal and its documents. @internal */
+export class SimulatedDisk implements ValidatorFiles {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #log: MemoryFiles;
   #stores = new MemoryStores();

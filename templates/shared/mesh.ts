@@ -8,7 +8,7 @@ if (existsSync('.env')) process.loadEnvFile();
 const words = (text = ''): string[] => text.split(/[\s,]+/).filter(Boolean);
 
 export async function joinMesh(): Promise<Mesh> {
-  const { MESH, LISTEN, ANNOUNCE, BOOTSTRAP, DATA_DIR, QUORATE_NETWORK_KEY } = process.env;
+  const { MESH, LISTEN, ANNOUNCE, BOOTSTRAP, DATA_DIR, TAKE_OVER, QUORATE_NETWORK_KEY } = process.env;
   if (LISTEN && !QUORATE_NETWORK_KEY) {
     throw new Error('LISTEN needs QUORATE_NETWORK_KEY, or anybody could join. Run: npx quorate keygen --network');
   }
@@ -20,6 +20,7 @@ export async function joinMesh(): Promise<Mesh> {
     announce: words(ANNOUNCE),
     ...(LISTEN && { listen: words(LISTEN) }),
     ...(DATA_DIR && { dataDir: DATA_DIR }),
+    ...(TAKE_OVER && !/^(0|false|no)$/i.test(TAKE_OVER) && { archive: { takeOver: true } }),
     ...(QUORATE_NETWORK_KEY && { networkKey: QUORATE_NETWORK_KEY }),
   });
   await serveControl(mesh, { bootstrap }); // For `quorate status`, `doctor`, `backup` and the other commands.

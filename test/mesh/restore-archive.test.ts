@@ -1,12 +1,14 @@
 /** Real nodes that are restored from an archive in a folder. */
+
 import { existsSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../src/index.ts';
 import { listArchive, restoreFromArchive } from '../../src/node/backup/from-archive.ts';
+import { HeadObject } from '../../src/protocols/coordination/archive/head.ts';
 import { ArchivePart } from '../../src/protocols/coordination/archive/part.ts';
-import { deleteAncestors } from '../../src/protocols/coordination/archive/retention.ts';
+import { deleteExpiredGroups } from '../../src/protocols/coordination/archive/retention.ts';
 import { openArchiveStores } from '../../src/storage/objects/open.ts';
 import { run } from '../cli/ran.ts';
 import { directory, failure, node } from './mesh-nodes.ts';
@@ -22,6 +24,10 @@ async function place() {
   return {
     archive,
     stores,
+    async expire(days: number) {
+      const { head } = await new HeadObject(stores.root, 'default').read();
+      await deleteExpiredGroups({ stores, keepMs: 0 }, head!, Date.now() + days * 86_400_000);
+    },
     found: (name: string) =>
       node({ archive, dataDir: join(root, name), coordination: { validators: ['self'], timeoutMs } }),
     async restore(name: string, options: Parameters<typeof restoreFromArchive>[2] = {}) {
@@ -46,7 +52,7 @@ async function write(mesh: Mesh, key: string, seed: number) {
 const has = async (mesh: Mesh, key: string, seed: number) => (await values(mesh).get(key))?.value === text(seed);
 
 it('a restored mesh takes over the values of its ancestor, and deletes that after the retention', async () => {
-  const { archive, stores, found, restore, partOf } = await place();
+  const { archive, stores, expire, found, restore, partOf } = await place();
   const first = await found('first');
   await write(first, 'a', 1);
   const { token } = await first.coordination.lock('one');
@@ -56,14 +62,14 @@ it('a restored mesh takes over the values of its ancestor, and deletes that afte
   const second = await restore('second');
   expect((await second.coordination.lock('two')).token).toBeGreaterThan(token);
   await write(second, 'b', 2);
-  const part = await partOf(second);
+  await partOf(second);
   await second.stop();
-  await deleteAncestors(stores, part, ancestors, Date.now() + 6 * 86_400_000);
+  await expire(6);
   expect(await listArchive(archive)).toHaveLength(2);
   const third = await restore('third', { full: true });
   expect([await has(third, 'a', 1), await has(third, 'b', 2)]).toEqual([true, true]);
 
-  await deleteAncestors(stores, part, ancestors, Date.now() + 8 * 86_400_000);
+  await expire(8);
   expect(await Array.fromAsync(stores.root.list(`${ancestors[0]?.group}/`))).toEqual([]);
   expect(await has(await restore('fourth'), 'a', 1)).toBe(true);
 });
@@ -101,7 +107,7 @@ it('a damaged value is named by a rehearsal, a listing and a restore, and else b
 });
 
 it('neither a drill nor another mesh with the same prefix harms a running one', async () => {
-  const { archive, stores, found, restore, partOf } = await place();
+  const { archive, found, restore, partOf } = await place();
   const live = await found('live');
   await write(live, 'a', 1);
   const { group } = await partOf(live);
@@ -109,10 +115,10 @@ it('neither a drill nor another mesh with the same prefix harms a running one', 
   await write(drill, 'a', 2);
   await write(await found('other'), 'a', 3);
   await write(live, 'b', 4);
-  await deleteAncestors(stores, await partOf(drill), [{ group, seq: 0 }], Date.now() + 8 * 86_400_000);
+  expect((await listArchive(archive)).map(({ role }) => role)).toEqual(['current', 'copy', 'other']);
   expect([live, drill].map((mesh) => mesh.status().members.alive)).toEqual([1, 1]);
 
-  expect((await failure(restore('refused'), 'INVALID_ARGUMENT')).message.match(/\(group /g)).toHaveLength(3);
+  expect((await failure(restore('refused'), 'INVALID_ARGUMENT')).message.match(/\(group /g)).toHaveLength(2);
   await failure(restore('refused', { group, at: 0 }), 'NOT_FOUND');
   expect(existsSync(join(archive, '../refused'))).toBe(false);
   const again = await restore('again', { group: group.slice(0, 12) });
@@ -157,4 +163,40 @@ it('restores the large states of a hybrid node that reaches no validators of its
   for (const [id, state] of Object.entries(states)) {
     await expect.poll(async () => (await (await notes.start({ id })).first()) === state).toBe(true);
   }
+});
+
+it('takes over with an empty or outdated directory, but not with a wrong key or a copy', async () => {
+  const { archive: url } = await place();
+  const at = (name: string) => join(url, '..', name);
+  const start = (name: string, encryptionKey = 'ab'.repeat(32)) =>
+    node({ archive: { url, takeOver: true }, dataDir: at(name), encryptionKey, coordination: { timeoutMs } });
+  const first = await start('first');
+  await write(first, 'a', 1);
+  await failure(start('wrong', 'cd'.repeat(32)), 'KEY_INVALID');
+  const copy = await restoreFromArchive(url, at('copy'), { copy: true, encryptionKey: 'ab'.repeat(32) });
+  expect(copy.isCopy).toBe(true);
+  expect((await failure(start('copy'), 'DATA_DIR_UNUSABLE')).message).toContain('is a copy');
+  await values(first).set('b', text(2));
+  const second = await start('second');
+  await first.stop();
+  await values(second).set('c', text(3));
+  await second.stop();
+  expect((await start('second')).id).toBe(second.id);
+  const third = await start('first');
+  expect([await has(third, 'a', 1), await has(third, 'b', 2), await has(third, 'c', 3)]).toEqual([true, true, true]);
+});
+
+it('takes over an archive without a head only after a promotion', async () => {
+  const { archive: url, found } = await place();
+  const first = await found('first');
+  await write(first, 'a', 1);
+  const { group = '' } = first.status().coordination;
+  await first.stop();
+  rmSync(join(url, 'heads'), { recursive: true });
+  const start = () => node({ archive: { url, takeOver: true }, dataDir: join(url, '../second') });
+  expect((await failure(start(), 'ARCHIVE_UNAVAILABLE')).message).toContain('--promote');
+  expect((await run('restore', '--from', url, '--promote', '--group', group.slice(0, 8))).out).toContain(
+    'is now the mesh',
+  );
+  expect(await has(await start(), 'a', 1)).toBe(true);
 });

@@ -6,7 +6,8 @@ export interface Finding {
    * @remarks
    * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
-   * `damage` (found in the last day), `archive` and `upgrade`. Those of a hybrid node's zone begin with `zone`.
+   * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one) and
+   * `upgrade`. Those of a hybrid node's zone begin with `zone`.
    */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';
@@ -34,6 +35,7 @@ export interface NodeHealth {
    * - its agents wait for the nodes that stopped last;
    * - its event loop is blocked most of the time, or it cannot write to its data directory;
    * - it reaches no bootstrap address and cannot decide alone. A hybrid node needs only its zone's validators;
+   * - another mesh has replaced this one in the archive, or it has `archive.takeOver` and cannot renew its lease;
    * - it was drained, or is stopping.
    */
   readonly ready: boolean;

@@ -7,10 +7,16 @@
 export class Lifecycle {
   readonly #parts: { readonly name: string; readonly stop: () => Promise<void> | void }[] = [];
   readonly #onStopError: (part: string, error: unknown) => void;
+  readonly #begun = new AbortController();
   #stopping: Promise<void> | undefined;
 
   constructor(onStopError: (part: string, error: unknown) => void) {
     this.#onStopError = onStopError;
+  }
+
+  /** Aborts when the first part is about to stop. */
+  get signal(): AbortSignal {
+    return this.#begun.signal;
   }
 
   add(name: string, stop: () => Promise<void> | void): void {
@@ -24,6 +30,7 @@ export class Lifecycle {
   }
 
   async #stopAll(): Promise<void> {
+    this.#begun.abort();
     for (let part = this.#parts.pop(); part !== undefined; part = this.#parts.pop()) {
       try {
         await part.stop();

@@ -18,6 +18,8 @@ import { describeRecovery, machineModules, machinesIn, startLine } from './backu
 const ofArchive = {
   list: option('--list', 'only show the meshes in the archive, and the times that can be restored', flag),
   verify: option('--verify', 'only rehearse: read and check all that a restore needs, and write nothing', flag),
+  promote: option('--promote', 'only make --group the current one, in place of a mesh that is stopped', flag),
+  copy: option('--copy', 'make a copy, as for staging, which can never replace the mesh', flag),
   at: option('--at <time>', 'the point to restore, such as 2026-03-01T09:00Z (default: the latest)', moment),
   mesh: option('--mesh <name>', 'the mesh to restore, if the archive has several', text),
   group: option('--group <id>', 'the group of validators to restore, as --list shows it', text),
@@ -61,6 +63,7 @@ finds damage in a group's latest point.`,
     if (from === undefined) await fromFile(options, context);
     else if (file !== undefined) throw wrong('Choose one source: a backup file, or an archive with --from.');
     else if (validator !== undefined) throw wrong('--validator is for a backup file. Leave it out with --from.');
+    else if (options.promote) await promote(from, options, context);
     else if (options.verify) return verify(from, options, context);
     else if (list) return listParts(from, options, context);
     else await fromArchive(from, options, context);
@@ -96,17 +99,31 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
     dataDir = await vacantDataDir(...name.split('/'));
   }
   warnOfFuture(options, terminal);
-  const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full });
+  const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full, copy: options.copy });
   const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines, checkValues: !options.quick });
-  const { id, mesh, zone, group, asOf, losses } = restored;
+  const { id, mesh, zone, group, asOf, losses, isCopy } = restored;
   const lines = [
+    ...(isCopy ? [copyNote] : []),
     ...describeRecovery(dataDir, restored, { ...options, archive: url }),
     ...(options.quick && !options.full ? ['The large values were not checked. The running mesh does that.'] : []),
     `A program needs the same archive${options.dataDir === undefined ? '' : `, and dataDir: ${JSON.stringify(resolve(dataDir))}`}.`,
     'When it runs, start the other hosts with empty data directories. Do not restore them too.',
     "The archive holds no exclusions and no network key. Use the latest key, and repeat each 'quorate access exclude'.",
   ];
-  terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
+  terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses, isCopy }) : lines.join('\n')}\n`);
+}
+
+const copyNote =
+  'This is a copy: it can neither replace the mesh in the archive nor delete its data. To replace the mesh, stop all its nodes, and then restore its current group without --copy.';
+
+async function promote(url: string, options: Options, { terminal, json }: CommandContext): Promise<void> {
+  const stray = (['list', 'verify', 'copy', 'at', 'dataDir'] as const).some((name) => options[name] !== undefined);
+  if (options.group === undefined || stray)
+    throw wrong('--promote takes only --from, and the --group that --list shows.');
+  const { promoteInArchive } = await import('../../admin.ts');
+  const promoted = await promoteInArchive(url, { group: options.group });
+  const text = `Group ${promoted.group.slice(0, 8)} is now the mesh ${promoted.mesh}. The group before it expires with its retention.`;
+  terminal.out(`${json ? toJson(promoted) : text}\n`);
 }
 
 function warnOfFuture({ at }: Options, terminal: CommandContext['terminal']): void {
@@ -144,12 +161,25 @@ async function listParts(url: string, options: Options, { terminal, json }: Comm
   return parts.some(({ failure, damage }) => (failure ?? damage) !== undefined) ? exitCodes.failure : exitCodes.ok;
 }
 
-function describe({ mesh, group, restoredFrom, earliest, latest, failure, damage, unchecked }: Part): string {
+function describe({
+  mesh,
+  group,
+  role,
+  writer,
+  restoredFrom,
+  earliest,
+  latest,
+  failure,
+  damage,
+  unchecked,
+}: Part): string {
   const times = failure ?? `${new Date(earliest).toISOString()} to ${new Date(latest).toISOString()}`;
   const origin = restoredFrom === undefined ? '' : `, restored from ${restoredFrom.slice(0, 8)}`;
   const doubt = damage ?? (unchecked && `not read: ${unchecked}`);
   const note = doubt === undefined ? '' : ` (${doubt}; check with --verify)`;
-  return printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}${origin}: ${times}${note}`);
+  return printableLines(
+    `mesh ${mesh}, group ${group.slice(0, 8)}${origin}: ${times}${note} [${role}${writer ? `, written by ${writer}` : ''}]`,
+  );
 }
 
 /** Returns the parts that the flags select. Throws `NOT_FOUND` if there is none. */

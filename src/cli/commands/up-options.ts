@@ -95,6 +95,7 @@ export const input = {
     "move large values to the archive when unused for this long (default: 1h), or 'never'",
     period,
   ),
+  takeOver: option('--take-over', 'without a lasting disk: take the mesh over through the archive', flag),
   encryptionKeyFile,
   echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
@@ -161,7 +162,12 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
   const discover = options.ephemeral ? false : undefined;
   const { networkKeyFile: keyFile } = options;
   const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
-  const archive = given({ url: options.archive, keepMs: options.archiveKeep, coldAfterMs: options.coldAfter });
+  const archive = given({
+    url: options.archive,
+    keepMs: options.archiveKeep,
+    coldAfterMs: options.coldAfter,
+    takeOver: options.takeOver,
+  });
   return {
     mode: options.hybrid ? 'hybrid' : 'cluster',
     logger,

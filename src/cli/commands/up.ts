@@ -80,6 +80,11 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
     report('stopped', {}, () => 'stopped before the node had started');
     return exitCodes.ok;
   }
+  let isReplaced = false;
+  mesh.on('replaced', () => {
+    isReplaced = true;
+  });
+  const ended = new Promise<Error | undefined>((resolve) => mesh.on('stopped', ({ error }) => resolve(error)));
   let web: readonly SiteServer[] = [];
   let isLoaded = modules.length === 0;
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
@@ -99,6 +104,9 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
       collectGarbageSooner(); // After the loading, because V8 rejects code that was cached under other flags.
       announce(mesh, options, { control: control?.path, web }, { terminal, json });
       await followEvents(mesh, report, interrupted);
+      // The events end with the parts of the node, but a node that was replaced must stay alive.
+      const error = isReplaced ? await untilAborted(ended, interrupted) : undefined;
+      if (error !== undefined) throw error;
     } catch (error) {
       if (!interrupted.aborted || error !== interrupted.reason) throw error;
     } finally {
@@ -107,9 +115,8 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
     }
   } finally {
     reportMoves(mesh, report);
-    await mesh.stop();
     // The HTTP servers stop last, so that health checks can see that the node is stopping.
-    for (const server of web) await server.stop();
+    await mesh.stop().finally(() => Promise.all(web.map((server) => server.stop())));
   }
   report('stopped', { node: mesh.id }, () => 'stopped, and notified the other nodes');
   // The node stopped because of an error, not Ctrl-C, so the exit code must report a failure.

@@ -40,10 +40,10 @@ export function serveClients<Custom, Services>(given: Mesh<Custom, Services>, op
   const unmount = settings.server && mount(settings.server, settings.path, upgrade);
   const close = (): Promise<void> => {
     unmount?.();
-    unsubscribe();
+    for (const off of unsubscribe) off();
     return entrance.close();
   };
-  const unsubscribe = mesh.on('stopped', () => void close());
+  const unsubscribe = (['stopped', 'replaced'] as const).map((event) => mesh.on(event, () => void close()));
   return {
     get connections() {
       return entrance.connections;

@@ -1,19 +1,18 @@
 /** Finds the groups in an archive, and chooses the one to restore. */
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { damagedArchive, groupKey, nameIn } from '../../protocols/coordination/archive/format.ts';
-import { ArchivePart } from '../../protocols/coordination/archive/part.ts';
-import { hasEnded } from '../../protocols/coordination/archive/retention.ts';
+import { inParallel } from '../../protocols/coordination/archive/blocks.ts';
+import { damagedArchive, groupKey } from '../../protocols/coordination/archive/format.ts';
+import { type Head, HeadObject, type Term } from '../../protocols/coordination/archive/head.ts';
+import { type Lineage, listGroups, rolesIn } from '../../protocols/coordination/archive/lineage.ts';
+import type { ArchivePart } from '../../protocols/coordination/archive/part.ts';
+import type { ArchiveRole } from '../../protocols/coordination/archive/role.ts';
 import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
-import type { ObjectInfo } from '../../storage/objects/object-store.ts';
 
-export interface FoundGroup {
+export interface FoundGroup extends Lineage {
   readonly definition: GroupDefinition;
   readonly part: ArchivePart;
   readonly earliest: number;
-  /** The object that names the group, and its last entry. */
-  readonly first: ObjectInfo;
-  readonly last: ObjectInfo;
 }
 
 export interface Wanted {
@@ -25,30 +24,18 @@ export interface Wanted {
 /** Needs no key: it reads only the names of encrypted objects. Oldest first. */
 export async function groupsIn(stores: ArchiveStores, idPrefix = ''): Promise<FoundGroup[]> {
   const found: FoundGroup[] = [];
-  for await (const first of stores.root.list(groupKey(''))) {
-    const id = nameIn(first.key);
-    if (!/^[\da-f]{64}$/.test(id) || !id.startsWith(idPrefix)) continue;
-    const definition = decodeDefinition((await stores.root.get(first.key)) ?? new Uint8Array(0));
-    if (definition === undefined || idOf(definition) !== id) {
-      throw damagedArchive(stores.root.location, `${first.key} was changed. Put it back, or choose another --group`);
+  await inParallel(await listGroups(stores, idPrefix), async (listed) => {
+    const definition = decodeDefinition(listed.definition);
+    if (definition === undefined || idOf(definition) !== listed.group) {
+      throw damagedArchive(
+        stores.root.location,
+        `${groupKey(listed.group)} was changed. Put it back, or choose another --group`,
+      );
     }
-    const part = new ArchivePart(stores, id);
-    const [{ value: newest }, earliest] = await Promise.all([part.snapshots().next(), part.earliest()]);
-    // The newest snapshot may lack its own entry.
-    const last = newest && ((await part.lastEntry(newest.number)) ?? newest.object);
-    if (last && earliest !== undefined) found.push({ definition, part, earliest, first, last });
-  }
+    const earliest = await listed.part.earliest();
+    if (earliest !== undefined) found.push({ ...listed, definition, earliest });
+  });
   return found.sort((a, b) => a.earliest - b.earliest);
-}
-
-/** Returns why a group cannot be restored, or undefined. */
-export async function failureOf({ part }: FoundGroup): Promise<string | undefined> {
-  try {
-    return (await part.base()) === undefined ? 'It has no sound snapshot.' : undefined;
-  } catch (error) {
-    if (isQuorateError(error, 'KEY_INVALID')) return error.message;
-    throw error;
-  }
 }
 
 export const iso = (time: number): string => new Date(time).toISOString();
@@ -57,14 +44,12 @@ export const iso = (time: number): string => new Date(time).toISOString();
 export async function chooseGroup(stores: ArchiveStores, { at, mesh, group }: Wanted): Promise<FoundGroup> {
   const { location } = stores.root;
   const all = await groupsIn(stores, group);
-  const fitting = all.filter(
-    ({ definition, earliest }) => earliest <= at && (mesh ?? definition.name) === definition.name,
-  );
-  const isSucceeded = ({ part, last }: FoundGroup): boolean =>
-    fitting.some(
-      ({ definition, first }) => definition.recovers.some((one) => one.group === part.group) && hasEnded(last, first),
-    );
-  const latest = fitting.filter((one) => !isSucceeded(one));
+  const named = all.filter(({ definition }) => (mesh ?? definition.name) === definition.name);
+  const latest = group ? named.filter(({ earliest }) => earliest <= at) : [];
+  for (const [name, groups] of Map.groupBy(group ? [] : named, ({ definition }) => definition.name)) {
+    const { head } = await new HeadObject(stores.root, name).read();
+    latest.push(...(await candidates(head, groups, at, location)));
+  }
   if (latest.length === 1) return latest[0] as FoundGroup;
   const listed = (latest.length > 1 ? latest : all)
     .map(
@@ -86,4 +71,64 @@ export async function chooseGroup(stores: ArchiveStores, { at, mesh, group }: Wa
   ].join('');
   const hint = listed === '' ? "Give the same location as in the option 'archive'" : `It has ${listed}`;
   throw new QuorateError('NOT_FOUND', `${location} has no backup${what}. ${hint}.`, { location });
+}
+
+/** Returns the group that was the mesh at that time, and the meshes of the same name that may be meant instead. */
+async function candidates(
+  head: Head | undefined,
+  all: readonly FoundGroup[],
+  at: number,
+  location: string,
+): Promise<FoundGroup[]> {
+  const fitting = all.filter(({ earliest }) => earliest <= at);
+  const roles = rolesIn(head, head === undefined ? fitting : all);
+  const inRole = (...wanted: unknown[]): FoundGroup[] =>
+    fitting.filter(({ group }) => wanted.includes(roles.get(group)));
+  if (head === undefined) return inRole('current', 'other');
+  const terms = head.terms.filter(({ since }) => since <= at);
+  const chosen = (await latestStored(terms, all, location, at)) ?? inRole('current', 'former').at(-1);
+  if (chosen === undefined) return inRole('other');
+  return [chosen, ...inRole('other').filter(({ last }) => last.modifiedAt >= head.terms[0].since)];
+}
+
+/** Returns the group of the latest term that has a snapshot. It never skips a group whose snapshots were lost. */
+export async function latestStored(
+  terms: readonly Term[],
+  groups: readonly FoundGroup[],
+  location: string,
+  at = Number.POSITIVE_INFINITY,
+): Promise<FoundGroup | undefined> {
+  for (const { group, isStored } of terms) {
+    const found = groups.find((one) => one.group === group);
+    // A writer may have died between its first snapshot and the entry that makes that count.
+    if (found !== undefined && found.earliest <= at && (isStored || (await found.part.base()))) return found;
+    // A group that has expired has nothing older left.
+    const hasExpired = Number.isFinite(at) && groups.every(({ earliest }) => earliest > at);
+    if (found === undefined && isStored && !hasExpired) {
+      throw damagedArchive(
+        location,
+        `it has lost the group ${group.slice(0, 12)}. Put it back, or choose another --group`,
+      );
+    }
+  }
+  return undefined;
+}
+
+/** Returns the role of each group of a mesh, or of all meshes, and the writers that the heads name. */
+export async function standingsIn(stores: ArchiveStores, mesh?: string): Promise<Map<string, Standing>> {
+  const standings = new Map<string, Standing>();
+  const listed = (await listGroups(stores)).filter((one) => one.newest && one.mesh === (mesh ?? one.mesh));
+  for (const [name, groups] of Map.groupBy(listed, (one) => one.mesh ?? '')) {
+    const { head } = await new HeadObject(stores.root, name).read();
+    for (const [group, role] of rolesIn(head, groups)) {
+      const writer = head?.terms.find((term) => term.group === group)?.writer;
+      standings.set(group, { role, ...(writer && { writer }) });
+    }
+  }
+  return standings;
+}
+
+interface Standing {
+  readonly role: ArchiveRole;
+  readonly writer?: string;
 }

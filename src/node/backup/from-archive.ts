@@ -1,28 +1,22 @@
 /** Restores a mesh from its archive. That is a recovery (`recover.ts`) whose state comes from the store. */
 
-import { join } from 'node:path';
 import * as v from 'valibot';
-import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
-import { realClock } from '../../base/runtime/clock.ts';
 import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
-import { continueGroup } from '../../protocols/coordination/group/recovery.ts';
-import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import type { ArchiveRole } from '../../protocols/coordination/archive/role.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
-import { replaceIdentity } from '../../storage/key-file.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';
-import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { unusable } from '../../storage/whole-file.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
-import { storeFile } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
-import { chooseGroup, groupsIn } from './archived-groups.ts';
-import { pointOf, readContents, rehearse, replayPoint } from './archived-point.ts';
-import { NewStores } from './new-stores.ts';
-import { machinesArgument, type RecoveredNode, requireClock, requireNoNode, writeGroup } from './recover.ts';
+import { chooseGroup, groupsIn, standingsIn } from './archived-groups.ts';
+import { pointOf, rehearse } from './archived-point.ts';
+import { claimAfter, promote } from './claims.ts';
+import { machinesArgument, type RecoveredNode, requireNoNode } from './recover.ts';
+import { writeRestoredNode } from './restored-node.ts';
 import { survey } from './survey.ts';
 
 export interface ArchiveRestoreOptions {
@@ -36,16 +30,28 @@ export interface ArchiveRestoreOptions {
   readonly full?: boolean | undefined;
   /** False saves reading the large values, but `losses` then misses damaged ones. Default true. `full` always reads them. */
   readonly checkValues?: boolean | undefined;
+  /** Makes a copy, as for staging, even if the mesh is stopped. Default false: only beside a running mesh. */
+  readonly copy?: boolean | undefined;
   /** The state machines that the mesh runs, as in `coordination.machines`. Default none. */
   readonly machines?: readonly DefinedStateMachine[] | undefined;
   /** Opens the archive, and encrypts the new directory. Default: the variables, as in `createMesh`. */
   readonly encryptionKey?: string | readonly string[] | undefined;
 }
 
+/** The node that `restoreFromArchive` has made. */
+export interface RestoredFromArchive extends RecoveredNode {
+  /** True if the node is a copy, which can neither replace the mesh in the archive nor delete its data. */
+  readonly isCopy: boolean;
+}
+
 /** A group of validators in an archive. Each restore begins a new one. */
 export interface ArchivedGroup {
   readonly mesh: string;
   readonly group: string;
+  /** What the group is to its mesh. A restore gives the `current` one. */
+  readonly role?: ArchiveRole;
+  /** The id of the last node that held the archive's lease for this group. */
+  readonly writer?: string;
   /** The group that it was restored or recovered from. */
   readonly restoredFrom?: string;
   /** The points that can be restored, in milliseconds since 1970. */
@@ -85,6 +91,7 @@ const restoreArguments = v.object({
   group: v.optional(v.string('must be the start of the id of a group')),
   full: v.optional(v.boolean('must be true or false'), false),
   checkValues: v.optional(v.boolean('must be true or false')),
+  copy: v.optional(v.boolean('must be true or false')),
   machines: machinesArgument,
   encryptionKey,
 });
@@ -101,6 +108,7 @@ export async function listArchive(
   const stores = await openArchiveStores(url, keys, { readOnly: true });
   try {
     const groups: ArchivedGroup[] = [];
+    const standings = await standingsIn(stores);
     for (const found of await groupsIn(stores)) {
       const { definition, part, last } = found;
       const { earliest = found.earliest, ...flaws } = await survey(found);
@@ -109,6 +117,7 @@ export async function listArchive(
         mesh: definition.name,
         group: part.group,
         ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
+        ...standings.get(part.group),
         earliest,
         latest,
         ...flaws,
@@ -123,6 +132,9 @@ export async function listArchive(
 /**
  * Makes `dataDir` the only validator of a new group, which continues from a point in the archive. Start it with the same
  * `archive`, and then the other nodes. Fencing tokens keep rising. The archive is only read.
+ *
+ * Beside a running mesh the node is a copy, and also if that mesh runs again before the node has started. Finding out
+ * takes up to 15 s, unless a lone validator has stopped in order.
  *
  * Throws `NOT_FOUND` if the archive lacks that point, `ARCHIVE_UNAVAILABLE`, `KEY_INVALID`, and as `recoverDataDir` does.
  *
@@ -141,7 +153,7 @@ export async function restoreFromArchive(
   url: string,
   dataDir: string,
   options: ArchiveRestoreOptions = {},
-): Promise<RecoveredNode> {
+): Promise<RestoredFromArchive> {
   const checked = checkCall('restoreFromArchive', restoreArguments, options);
   const stores = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
   try {
@@ -155,41 +167,30 @@ async function restore(
   archive: ArchiveStores,
   dataDir: string,
   options: v.InferOutput<typeof restoreArguments>,
-): Promise<RecoveredNode> {
+): Promise<RestoredFromArchive> {
   const { at = Number.POSITIVE_INFINITY, machines, full, checkValues = true } = options;
-  const point = await pointOf(await chooseGroup(archive, { ...options, at }), at);
-  const former = point.definition;
+  const found = await chooseGroup(archive, { ...options, at });
+  // A wrong key is refused before the wait for the head.
+  await pointOf(found, at);
   const lock = await lockDataDir(dataDir);
   try {
     await requireNoNode(dataDir);
+    const claim = options.copy ? 'copy' : await claimAfter(archive, found);
+    // The mesh may have written more, or changed hands, during that wait.
+    const point = await pointOf(await chooseGroup(archive, { ...options, at }), at);
     const cipher = await openNewDataDir(dataDir, readEncryptionKeys(options.encryptionKey));
-    const founder = createIdentity();
-    const next = defineGroup(former.name, [founder.id], 0);
-    await using stores = new NewStores();
-    const paths = new Map([[statesName, join(dataDir, statesName)]]);
-    for (const name of ['rows', 'values'] as const) paths.set(name, await storeFile(dataDir, next, name));
-    await stores.fill({ batches: [] }, paths, cipher);
-    const replayed = await replayPoint(point, stores.get('rows'), machines);
-    const { machine, state } = replayed;
-    const wallMs = realClock.wallNow();
-    const recovery = requireClock(continueGroup({ former, machine, founder, wallMs }, state), wallMs);
     const whenCold = checkValues ? 'checked' : 'unread';
-    const { losses, feedFile } = await readContents({
+    const values = full ? 'copied' : whenCold;
+    const node = await writeRestoredNode(dataDir, {
       archive,
       point,
-      replayed,
+      values,
       cipher,
-      next: recovery.definition,
-      values: full ? 'copied' : whenCold,
-      disks: { values: stores.get('values'), states: stores.get(statesName) },
+      founder: createIdentity(),
+      machines,
+      claim,
     });
-    await stores.keep();
-    await writeGroup(dataDir, '', recovery, {}, cipher);
-    await replaceWhole(join(dataDir, feedsName), feedFile);
-    // The key comes last, so the same command works again after an interruption.
-    await replaceIdentity(dataDir, founder, cipher);
-    const [mesh = '', zone] = former.name.split('/');
-    return { id: founder.id, mesh, zone, group: idOf(recovery.definition), asOf: state.time, losses };
+    return { ...node, isCopy: claim === 'copy' };
   } catch (error) {
     throw error instanceof QuorateError ? error : unusable(dataDir, error);
   } finally {
@@ -206,14 +207,43 @@ async function restore(
  */
 export async function verifyArchive(
   url: string,
-  options: Omit<ArchiveRestoreOptions, 'full' | 'checkValues'> = {},
+  options: Omit<ArchiveRestoreOptions, 'full' | 'checkValues' | 'copy'> = {},
 ): Promise<VerifiedArchive> {
-  const checked = checkCall('verifyArchive', v.omit(restoreArguments, ['full', 'checkValues']), options);
+  const checked = checkCall('verifyArchive', v.omit(restoreArguments, ['full', 'checkValues', 'copy']), options);
   const { at = Number.POSITIVE_INFINITY, machines } = checked;
   const archive = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
   try {
     const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
     return { mesh: point.definition.name, group: point.part.group, ...(await rehearse(archive, point, machines)) };
+  } finally {
+    archive.root.close();
+  }
+}
+
+/**
+ * Makes a group the current one of its mesh: a copy that is to stay, a mesh that began empty on purpose, or one that was
+ * replaced by mistake. The group may be running. The one before confirms nothing more, and expires with its retention.
+ *
+ * Throws `NOT_PERMITTED` while the current group runs, `NOT_FOUND` and `ARCHIVE_UNAVAILABLE`.
+ *
+ * @example
+ * await promoteInArchive('s3://bucket/prod', { group: '3f9a12c4' });
+ */
+export async function promoteInArchive(
+  url: string,
+  options: { readonly group: string },
+): Promise<Pick<ArchivedGroup, 'mesh' | 'group'>> {
+  const problem = 'must be the start of the id of a group';
+  const { group } = checkCall(
+    'promoteInArchive',
+    v.object({ group: v.pipe(v.string(problem), v.nonEmpty(problem)) }),
+    options,
+  );
+  const archive = await openArchiveStores(url, undefined);
+  try {
+    const found = await chooseGroup(archive, { group, at: Number.POSITIVE_INFINITY });
+    await promote(archive, found);
+    return { mesh: found.definition.name, group: found.group };
   } finally {
     archive.root.close();
   }

@@ -29,6 +29,7 @@ import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } fro
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { writeClaims } from '../files/claims-file.ts';
 import { openDataDir, openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
@@ -109,6 +110,7 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     }
     const feeds = backedUp?.files[feedsName];
     if (feeds !== undefined) await replaceWhole(join(dataDir, feedsName), recode(feedsName, feeds, { to: cipher }));
+    await writeClaims(dataDir, Object.fromEntries(groups.map(({ recovery }) => [idOf(recovery.definition), 'any'])));
     // The key comes last. After an interruption, the same command finds the same state again.
     await replaceIdentity(dataDir, founder, cipher);
     for (const { log } of own === undefined ? [] : groups) {

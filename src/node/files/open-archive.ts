@@ -1,32 +1,64 @@
 /** Loads the code of the archive, and the client of its store, only for a node that has one. */
 
 import type { Logger } from '../../base/reporting/log.ts';
-import type { MakeArchive } from '../../protocols/coordination/archive/archive.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../../protocols/coordination/archive/archive.ts';
 import type { JournalMirror } from '../../protocols/replication/feed-journal.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { readClaims } from './claims-file.ts';
 
 interface ArchiveOptions {
-  readonly archive?: { readonly url: string; readonly keepMs: number; readonly coldAfterMs: number } | undefined;
+  readonly archive?:
+    | {
+        readonly url: string;
+        readonly keepMs: number;
+        readonly coldAfterMs: number;
+        readonly takeOver?: boolean | undefined;
+      }
+    | undefined;
   readonly encryptionKey?: string | readonly string[] | undefined;
+  readonly mesh: string;
+  readonly dataDir?: string | undefined;
   readonly logger: Logger;
 }
 
 export interface OpenArchive {
-  readonly make: MakeArchive;
+  make(source: ArchiveSource, owner: ArchiveOwner): ValidatorArchive;
   close(): void;
 }
 
 export async function openArchive(
-  { archive, encryptionKey, logger }: ArchiveOptions,
+  { archive, encryptionKey, dataDir, logger }: ArchiveOptions,
   journal: JournalMirror | undefined,
 ): Promise<OpenArchive | undefined> {
   if (archive === undefined) return undefined;
-  const { Archiver } = await import('../../protocols/coordination/archive/archiver.ts');
+  const { LeasedArchive } = await import('../../protocols/coordination/archive/leased-archive.ts');
   const { openArchiveStores } = await import('../../storage/objects/open.ts');
   const stores = await openArchiveStores(archive.url, readEncryptionKeys(encryptionKey));
+  const claims = dataDir === undefined ? {} : await readClaims(dataDir);
   return {
-    make: (source) =>
-      new Archiver(source, { ...archive, stores, journal, report: (level, message) => logger[level](message) }),
+    make: (source, owner) =>
+      new LeasedArchive(source, {
+        ...archive,
+        stores,
+        journal,
+        owner,
+        claim: claims[source.group],
+        report: (level, message) => logger[level](message),
+      }),
     close: () => stores.root.close(),
   };
+}
+
+/** Resolves when no node has held the lease of the mesh for a while. Rejects with the reason of the signal. */
+export async function untilAbandoned(
+  { archive, mesh }: ArchiveOptions,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  const { HeadObject } = await import('../../protocols/coordination/archive/head.ts');
+  const { watchSuccessor } = await import('../../protocols/coordination/archive/succession.ts');
+  const { openArchiveStores } = await import('../../storage/objects/open.ts');
+  const { root } = await openArchiveStores(archive?.url ?? '', undefined, { readOnly: true });
+  await watchSuccessor(new HeadObject(root, mesh), clock, signal).finally(() => root.close());
 }

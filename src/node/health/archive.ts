@@ -1,11 +1,13 @@
-/** How validators tell all members about their archive, and what health makes of it. It never makes a node unready. */
+/** How validators tell all members about their archive, and what health makes of it. */
+
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
+import { type Finding, fail, unready, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { ArchiveStatus } from '../../protocols/coordination/archive/archive.ts';
+import { findingOfRole } from '../../protocols/coordination/archive/role.ts';
 import type { ArchiveHealth, OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
@@ -19,8 +21,13 @@ const [sureLooks, renewLooks] = [3, 60];
 const maxText = 1_024;
 
 const text = v.pipe(v.string(), v.maxLength(maxText));
-/** The location, the failure, and the time of the oldest change that is overdue. */
-const entrySchema = v.object({ l: text, f: v.optional(text), s: v.optional(v.pipe(v.number(), v.safeInteger())) });
+/** The location, the failure, the time of the oldest change that is overdue, and a role that is not `current`. */
+const entrySchema = v.object({
+  l: text,
+  f: v.optional(text),
+  s: v.optional(v.pipe(v.number(), v.safeInteger())),
+  r: v.optional(v.picklist(['former', 'copy', 'other'])),
+});
 type Entry = v.InferOutput<typeof entrySchema>;
 
 export interface ArchiveWatchParts {
@@ -59,8 +66,9 @@ export function watchArchive(parts: ArchiveWatchParts): ArchiveWatch {
     failedLooks = status.failure === undefined ? 0 : failedLooks + 1;
     const f = failedLooks === 0 || failedLooks % renewLooks === sureLooks ? status.failure?.slice(0, maxText) : said?.f;
     const s = overdueSince(status.lagMs, clock.wallNow(), said?.s);
-    if (said !== undefined && said.f === f && said.s === s) return;
-    const entry = { l: location, ...(f !== undefined && { f }), ...(s !== undefined && { s }) };
+    const r = status.role === 'current' ? undefined : status.role;
+    if (said !== undefined && said.f === f && said.s === s && said.r === r) return;
+    const entry = { l: location, ...(f !== undefined && { f }), ...(s !== undefined && { s }), ...(r && { r }) };
     entries.set(entryKey, entry);
     said = entry;
   };
@@ -82,13 +90,15 @@ function statusOf(parts: ArchiveWatchParts, wanted: string | undefined): Pick<Or
   // A validator of 0.2.0 may overwrite its entry with a number. Only its own health then knows about its archive.
   const known = present.filter((id) => typeof entries.get(id) !== 'number');
   if (known.length === 0 && present.length > 0) return {};
+  let role = own?.role;
   const validators = known.map((id): ArchiveHealth['validators'][number] => {
     if (id === self && own !== undefined) {
       return { id, location: wanted, failure: own.failure, lagMs: own.lagMs > behindMs ? own.lagMs : undefined };
     }
     const parsed = v.safeParse(entrySchema, entries.get(id));
     if (!parsed.success) return { id };
-    const { l, f, s } = parsed.output;
+    const { l, f, s, r } = parsed.output;
+    role ??= r;
     // The clocks may differ, but the validator knows that it is behind.
     return { id, location: l, failure: f, lagMs: s === undefined ? s : Math.max(behindMs, clock.wallNow() - s) };
   });
@@ -96,7 +106,8 @@ function statusOf(parts: ArchiveWatchParts, wanted: string | undefined): Pick<Or
   const location = wanted ?? best?.location;
   if (location === undefined || (isOptional && validators.length === 0)) return {};
   const { lagMs, failure } = own ?? best ?? {};
-  return { archive: { location, lagMs, failure, earliest: own?.earliest, validators } };
+  const { earliest, writer, lacksLease } = own ?? {};
+  return { archive: { location, lagMs, failure, earliest, role, writer, lacksLease, validators } };
 }
 
 /** Any validator can write for all, so the archive is as current as the best of them finds it. */
@@ -109,9 +120,23 @@ function leastBehind(validators: ArchiveHealth['validators']): ArchiveHealth['va
 const sameForAll = 'Give the same archive (--archive) to every node that may be a validator, and restart them in turn.';
 const slow = 'The mesh goes on, and the archive catches up by itself. Check the store, and the network to it.';
 
-/** Yields at most one finding. Pure. */
-export function* ofArchive({ archive }: OrderingStatus, nameOf: (node: string) => string): Generator<Finding> {
+/** Yields at most one finding about the group's role, and one about its backup. Pure. */
+export function* ofArchive(
+  { archive, group = '' }: OrderingStatus,
+  nameOf: (node: string) => string,
+): Generator<Finding> {
   if (archive === undefined) return;
+  const { role = 'current', location, lacksLease, failure } = archive;
+  if (role !== 'current')
+    yield { ...findingOfRole(role, printable(location), group), ...(lacksLease === true && { unready: true }) };
+  else if (lacksLease === true) {
+    const found = `nothing is confirmed, because this node does not hold its lease in the archive ${location}`;
+    yield unready('writer', printable(found), printable(failure ?? 'It goes on as soon as the store answers.'));
+  }
+  yield* ofBackup(archive, nameOf);
+}
+
+function* ofBackup(archive: ArchiveHealth, nameOf: (node: string) => string): Generator<Finding> {
   const { location, validators } = archive;
   const named = (some: typeof validators): string =>
     some

@@ -27,6 +27,7 @@ import { ofStorage, wantedDiskBytes } from './storage.ts';
 export interface HealthFacts {
   readonly state: MeshStatus['state'];
   readonly isDrained: boolean;
+  readonly isReplaced?: boolean;
   readonly mode: MeshStatus['mode'];
   readonly coordination: CoordinationStatus;
   /** True if the options pin the group of validators. No other group then makes this node unready. */
@@ -73,6 +74,10 @@ export function* symptoms(
   open: (check: string) => Finding | undefined,
 ): Generator<Finding> {
   const { state, isDrained, mode, coordination, isolation, disk } = facts;
+  if (facts.isReplaced === true && state !== 'stopped') {
+    yield unready('stopping', 'another node has taken over this mesh through the archive', 'Stop this process.');
+    return;
+  }
   if (state !== 'running') {
     yield unready('stopping', `this node is ${state}`, 'Send work to other nodes; start it again if it should run.');
     return;

@@ -47,6 +47,7 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type Locate, stateMachines, toolsFor, verifyWith, watchDeclaration } from '../wiring/coordination-tools.ts';
 import { lastingSplitMs, reportGroupEvent, reportLastingSplit } from './group-events.ts';
+import { GroupTenure } from './group-tenure.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
   readonly ordering: GroupOrdering;
@@ -96,6 +97,7 @@ export class FollowedGroup<Custom> {
   readonly #reconfiguration: ReconfigurationParts;
   readonly #promotion: ReturnType<typeof promote>;
   readonly #archiveWatch: ArchiveWatch;
+  readonly #tenure: GroupTenure;
   readonly #stopping = new AbortController();
   #onRoleChange: (() => void) | undefined;
   #stopWitnessing: (() => void) | undefined;
@@ -113,12 +115,16 @@ export class FollowedGroup<Custom> {
     this.#startedAt = Math.floor(clock.wallNow());
     const ordering = this.#makeOrdering();
     this.#ordering = ordering;
-    const checkReach = isOptional ? () => requireReach(ordering, membership, host.network) : undefined;
+    const checkReach = (): void => {
+      this.#tenure.requireNotReplaced();
+      if (isOptional) requireReach(ordering, membership, host.network);
+    };
     this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, {
       checkReach,
       group: () => ordering.currentSession,
       requireWritable: (within) => ordering.requireWritable(within),
     });
+    this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#tools);
     this.#archiveWatch = watchArchive({
       self: host.identity.id,
       url: options.archive?.url,
@@ -182,9 +188,7 @@ export class FollowedGroup<Custom> {
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
-    const archive = this.#ordering.validator?.archive;
-    if (archive !== undefined) await archive.flush();
-    await this.#ordering.stop();
+    await this.#tenure.stop();
     this.#splitTimer?.cancel();
   }
 
@@ -203,7 +207,7 @@ export class FollowedGroup<Custom> {
 
   #makeOrdering(): GroupOrdering {
     const { options, clock, onError } = this.#assembly;
-    const { identity, network, verifier = new SignatureVerifier(), defer } = this.#host;
+    const { identity, network, verifier = new SignatureVerifier(), defer, makeArchive } = this.#host;
     const { name, files, entries, founding, onMisbehaviour, protocolSuffix = '' } = this.#parts;
     const [verify, machines] = [verifyWith(verifier), this.#machines];
     const freshReducers = () => createReducers(verify, machines);
@@ -224,7 +228,7 @@ export class FollowedGroup<Custom> {
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => files.openLog(definition),
       stores: files,
-      makeArchive: this.#host.makeArchive,
+      makeArchive: makeArchive && ((source) => makeArchive(source, this.#tenure)),
       memory: files.memory,
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,
@@ -276,6 +280,7 @@ export class FollowedGroup<Custom> {
 
   #onEvent(event: GroupEvent): void {
     const { definition } = this.#ordering;
+    if (event.kind === 'switched' && event.reason === 'blank') this.#tenure.onLeftBlank(event.former);
     if (event.kind === 'learned' || event.kind === 'group') {
       if (definition !== undefined && this.#isCandidate) this.#reconfiguration.offers.offer(definition);
       this.#parts.onKnown();

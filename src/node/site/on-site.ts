@@ -10,6 +10,7 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/coordination/group/definition.ts';
 import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
+import { lockDataDir } from '../../storage/data-dir.ts';
 import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
@@ -37,10 +38,11 @@ const assembleCluster = async <Custom>(
     new ClusterPlatform(assembly, await realHost(assembly, (dataDir) => openDataDir(dataDir, keys, assembly.options))),
   );
 
-/** Builds the member. `startNode` starts a second node in this process. */
+/** Builds the member. `startNode` starts a second node in this process, and `takeOver` fills a locked directory. */
 export async function assembleOnSite<Custom>(
   assembly: Assembly<Custom>,
   startNode: (options: ResolvedOptions) => Promise<SecondNode>,
+  takeOver: ((dataDir: string) => Promise<void>) | undefined,
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
   checkAddresses(options);
@@ -58,6 +60,12 @@ export async function assembleOnSite<Custom>(
     ? zoneValidators !== undefined
     : validators !== undefined || group !== undefined || options.allow !== undefined;
   if (found === 'now' && (!hasSite || isHybrid || isTold)) throw cannotFound();
+  if (!hasSite && takeOver !== undefined) {
+    if (options.dataDir === undefined)
+      throw wrongOptions({ dataDir: 'is needed for archive.takeOver, but need not last' });
+    const lock = await lockDataDir(options.dataDir);
+    await takeOver(options.dataDir).finally(() => lock.release());
+  }
   if (!hasSite) return assembleCluster(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const isGuest = (await untilAborted(local, options.signal)).includes(false);
@@ -68,6 +76,7 @@ export async function assembleOnSite<Custom>(
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
   if (options.dataDir === undefined) await shareKeysBeside(site.dataDir, keys, options);
+  if (site.validatorDir === site.dataDir) await takeOver?.(site.dataDir);
   // Founding needs the node's id, and its key must not reach the disk in the clear.
   if (keys !== undefined) await loadOrCreateIdentity(site.dataDir, await openDataDir(site.dataDir, keys, options));
   const decides = !isTold && site.validatorDir === site.dataDir;

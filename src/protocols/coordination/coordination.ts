@@ -6,7 +6,9 @@
  * Every operation has a deadline and takes an `AbortSignal`. Errors distinguish a command that has certainly not run
  * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { ArchiveRole } from './archive/role.ts';
 import type { InScope, OrderingOptions } from './client/ordering.ts';
 import type { FoundingStatus } from './group/founding.ts';
 import type { BarrierCounters } from './primitives/barrier/barrier.ts';
@@ -130,6 +132,12 @@ export interface ArchiveHealth {
   readonly earliest: number | undefined;
   /** Why the store cannot be used. */
   readonly failure: string | undefined;
+  /** What this group is to the archive. Only a validator knows that it is `current`. */
+  readonly role?: ArchiveRole | undefined;
+  /** The id of the node that holds the archive's lease. Only a validator knows it. */
+  readonly writer?: string | undefined;
+  /** True while the validator here has `takeOver` but not the lease, and so confirms nothing. */
+  readonly lacksLease?: boolean | undefined;
   /** What each present validator reports. One without an archive has no `location`. `lagMs` is set above 15 s. */
   readonly validators: readonly {
     readonly id: NodeId;

@@ -9,8 +9,8 @@ import { chooseGroup } from '../../../src/node/backup/archived-groups.ts';
 import { reducersWith } from '../../../src/node/backup/recover.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import type { ArchiveStores } from '../../../src/protocols/coordination/archive/archive.ts';
-import { Archiver } from '../../../src/protocols/coordination/archive/archiver.ts';
 import { chunksFrom } from '../../../src/protocols/coordination/archive/blocks.ts';
+import { LeasedArchive } from '../../../src/protocols/coordination/archive/leased-archive.ts';
 import { replayArchive } from '../../../src/protocols/coordination/archive/replay.ts';
 import { assemble } from '../../../src/protocols/coordination/values/tree-walk.ts';
 import type { EncryptionKeys } from '../../../src/storage/encryption/keys.ts';
@@ -22,7 +22,7 @@ import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 import { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 
 /** Each request waits for `travel`. */
-function storesOf(store: ObjectStore, travel = async (_putBytes?: number): Promise<void> => {}): ArchiveStores {
+export function storesOf(store: ObjectStore, travel = async (_putBytes?: number): Promise<void> => {}): ArchiveStores {
   const below = (prefix: string): ObjectStore => {
     const whole = (object: ObjectInfo) => ({ ...object, key: prefix + object.key });
     return {
@@ -60,7 +60,7 @@ export async function archivedMesh(
   for (const [key, content] of objects)
     store.objects.set(key, { content, info: { key, bytes: content.length, modifiedAt: 0, version: '0' } });
   const link = { delayMs: 30, putMs: (_bytes: number) => 0 };
-  const archivers = new Map<string, Archiver>();
+  const archivers = new Map<string, LeasedArchive>();
   const identities = new Map<string, Identity>();
   const reports: string[] = [];
   const resolved = resolveSimulation(options);
@@ -74,8 +74,9 @@ export async function archivedMesh(
       if (!network.listening) throw new QuorateError('ARCHIVE_UNAVAILABLE', 'This process has crashed.');
     });
     return {
-      makeArchive(source) {
-        const archiver = new Archiver(source, {
+      makeArchive(source, owner) {
+        const archiver = new LeasedArchive(source, {
+          owner,
           stores: keys ? archiveStoresOn(stores.root, keys, { clock: network.clock }) : stores,
           keepMs,
           coldAfterMs,

@@ -1,2 +1,3 @@
 /** A page has no archive: its options refuse one. */
 export const openArchive = async (): Promise<undefined> => undefined;
+export const untilAbandoned = openArchive;

@@ -1,4 +1,6 @@
 /** What a node gives to the archive of its validator, and what it learns from it. */
+
+import type { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
@@ -8,6 +10,7 @@ import type { ReplicaEvent } from '../../pbft/effects.ts';
 import type { MachineValues } from '../machine/value-counts.ts';
 import type { ValueArchive } from '../values/value-archive.ts';
 import type { Supply } from '../values/value-replicator.ts';
+import type { ArchiveRole } from './role.ts';
 
 /** A bucket with a prefix, or a folder. */
 export interface ArchiveStores {
@@ -31,6 +34,12 @@ export interface ArchiveStatus {
   readonly earliest: number | undefined;
   /** Why the last attempt to use the store failed, and the next step. Undefined while it works. */
   readonly failure: string | undefined;
+  /** Undefined until the validator knows it. */
+  readonly role?: ArchiveRole | undefined;
+  /** The node that holds the head's lease. */
+  readonly writer?: string | undefined;
+  /** True while a validator with `takeOver` lacks the lease, and so confirms nothing. */
+  readonly lacksLease?: boolean;
 }
 
 /** A group whose state another one continues, from after this sequence. */
@@ -43,6 +52,8 @@ export interface Ancestor {
 export interface ArchiveSource {
   readonly identity: Identity;
   readonly clock: Clock;
+  /** The name of the mesh, or `MESH/ZONE`. */
+  readonly mesh: string;
   /** Hexadecimal. */
   readonly group: string;
   readonly definition: Uint8Array;
@@ -51,7 +62,7 @@ export interface ArchiveSource {
   readonly pages: ChunkStore;
   readonly values: MachineValues;
   /** Not before `start`. */
-  replica(): Pick<ReplicaDriver, 'state' | 'time'>;
+  replica(): Pick<ReplicaDriver, 'state' | 'time' | 'release'>;
   /** The sequence of the command that is running. */
   seq(): number;
   /** Keeps the pages of the stable checkpoint with this root, until the next call. */
@@ -68,9 +79,25 @@ export interface ValidatorArchive {
   start(): void;
   onEvent(event: ReplicaEvent): void;
   status(): ArchiveStatus;
-  /** Resolves when the archive has all changes so far, or the store fails, or after a few seconds. */
-  flush(): Promise<void>;
+  /** While this is false, the replica holds back all that it would send or report. */
+  readonly mayConfirm: boolean;
+  readonly role: ArchiveRole | undefined;
+  /**
+   * Archives all changes so far, within a few seconds. A lone validator confirms nothing from now on, and releases the
+   * head. Resolves with an error if the archive lacks changes.
+   */
+  close(): Promise<QuorateError | undefined>;
   stop(): void;
 }
 
 export type MakeArchive = (source: ArchiveSource) => ValidatorArchive;
+
+/** The node around a validator, as the archive sees it. */
+export interface ArchiveOwner {
+  /** Returns true for a group that the node has left because it had decided nothing. */
+  wasBlank(group: string): boolean;
+  /** With `takeOver`: the mesh is now this node's, and these writers before it confirm nothing more. */
+  onTakenOver(writers: readonly string[]): void;
+  /** With `takeOver`: another node wants the mesh, or has it. This one must stop. */
+  onReplaced(): void;
+}

@@ -4,7 +4,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { FetchChunks } from '../values/tree-walk.ts';
 import type { ValueArchive } from '../values/value-archive.ts';
-import type { ArchiveSource } from './archive.ts';
+import type { ArchiveSource, ArchiveStores } from './archive.ts';
 import {
   blocksFrom,
   chunksFrom,
@@ -16,8 +16,9 @@ import {
 } from './blocks.ts';
 import { blockKey, encodeBlock } from './format.ts';
 import type { LogView } from './log-view.ts';
+import { ancestorsFrom } from './origin.ts';
 import { fetchFrom, listsInPack, maxPackBytes, packFrom, packName, SeenLists } from './packs.ts';
-import type { ArchivePart } from './part.ts';
+import { ArchivePart } from './part.ts';
 
 /** For each value. Many values cool at once, and their checks must not crowd out the uploads. */
 const checksAtOnce = 2;
@@ -27,7 +28,7 @@ const packsAtOnce = 6;
 export interface ArchivedValuesParts {
   readonly source: ArchiveSource;
   readonly part: ArchivePart;
-  readonly ancestors: readonly ArchivePart[];
+  readonly stores: ArchiveStores;
   readonly coldAfterMs: number;
   /** Returns true if an entry or a snapshot that has yet to be written may need the value. */
   readonly isWanted: (value: ValueReference) => boolean;
@@ -108,7 +109,7 @@ export class ArchivedValues implements ValueArchive {
 
   fetcher(signal: AbortSignal): FetchChunks {
     return chunksFrom(async (hash) => {
-      for (const home of this.#homesOf(hash)) {
+      for await (const home of this.#homesOf(hash, signal)) {
         const chunks = await home.block(hash, signal);
         if (chunks.has(hash) || chunks.keys().some((list) => packName(list) === hash)) return chunks;
       }
@@ -117,10 +118,12 @@ export class ArchivedValues implements ValueArchive {
   }
 
   /** A read right after a restore does not wait until the logs have been read. */
-  #homesOf(hash: Hash): readonly ArchivePart[] {
-    const { part, ancestors } = this.#parts;
-    if (this.#log === undefined) return [part, ...ancestors];
-    return [this.#log.blocks.has(hash) ? part : (this.#inherited.get(hash) ?? part)];
+  async *#homesOf(hash: Hash, signal: AbortSignal): AsyncGenerator<ArchivePart, void> {
+    const { part, stores, source } = this.#parts;
+    const log = this.#log;
+    yield log === undefined || log.blocks.has(hash) ? part : (this.#inherited.get(hash) ?? part);
+    if (log !== undefined) return;
+    for await (const { group } of ancestorsFrom(stores, source.ancestors, signal)) yield new ArchivePart(stores, group);
   }
 
   /** Returns false if a later round must try again. A value that nobody has must not hold up the log. */

@@ -4,23 +4,23 @@
  * Every validator reads the archive's log, and compares it with the batches that it has executed. The author of the last
  * entry goes on writing. If a change stays out of the log for too long, the next validator takes over.
  */
-import { reportUnless } from '../../../base/catching.ts';
-import { messageOf, QuorateError, stopped } from '../../../base/errors.ts';
+import { stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { nullBatch } from '../../pbft/messages.ts';
 import type { JournalMirror } from '../../replication/feed-journal.ts';
-import type { ArchiveSettings, ArchiveSource, ArchiveStatus, ValidatorArchive } from './archive.ts';
+import type { ArchiveSettings, ArchiveSource, ArchiveStatus } from './archive.ts';
 import { ArchivedValues } from './archived-values.ts';
 import { Audit, lostObjects } from './audit.ts';
 import { Backlog } from './backlog.ts';
+import type { Failures } from './failures.ts';
 import { FeedBacklog } from './feed-backlog.ts';
 import { entryKey } from './format.ts';
+import type { Head } from './head.ts';
 import { LogView } from './log-view.ts';
-import { warningOfNamesakes } from './namesakes.ts';
 import { ArchivePart, blocksOf } from './part.ts';
-import { deleteAncestors, deleteBefore, snapshotIntervalMs } from './retention.ts';
+import { deleteBefore, deleteExpiredGroups, snapshotIntervalMs } from './retention.ts';
 import { ArchiveWriter, canFollow, entryBytes, isSnapshotDue } from './writer.ts';
 
 // All in milliseconds.
@@ -33,7 +33,6 @@ const retryMs = 1_000;
 const takeoverMs = 2_500;
 /** How often a validator checks that the store works, and still has the log that it knows. */
 const checkMs = 30_000;
-const flushMs = 5_000;
 
 /** New values are slowed while the lag is within these bounds. Beyond them, that has not helped. */
 const outrun = { leastLagMs: 1_500, mostLagMs: 30_000, leastBytes: 4 << 20 };
@@ -41,11 +40,14 @@ const outrun = { leastLagMs: 1_500, mostLagMs: 30_000, leastBytes: 4 << 20 };
 const never = Number.POSITIVE_INFINITY;
 
 export interface ArchiverParts extends ArchiveSettings {
+  readonly failures: Failures;
+  /** Returns the head, while this group holds its lease. */
+  readonly heldHead: () => Head | undefined;
   readonly journal: JournalMirror | undefined;
   readonly report: (level: 'warn' | 'error', message: string) => void;
 }
 
-export class Archiver implements ValidatorArchive {
+export class Archiver {
   readonly values: ArchivedValues;
   readonly #parts: ArchiverParts;
   readonly #source: ArchiveSource;
@@ -64,8 +66,10 @@ export class Archiver implements ValidatorArchive {
   #compared = 0;
   /** The number of the base before which this validator has deleted everything. */
   #expired = 0;
+  /** Whether this process has looked for expired groups. */
+  #hasSwept = false;
   #earliest: number | undefined;
-  readonly #failures = new Map<'writing' | 'deleting', string>();
+  readonly #failures: Failures;
   #flush: { readonly at: number; readonly resolve: () => void } | undefined;
   // On the monotonic clock.
   #behindSince: number;
@@ -81,6 +85,7 @@ export class Archiver implements ValidatorArchive {
     const { signal } = this.#stopping;
     this.#parts = parts;
     this.#source = source;
+    this.#failures = parts.failures;
     this.#part = new ArchivePart(parts.stores, source.group, signal);
     this.#feeds = new FeedBacklog(parts.journal);
     this.#audit = new Audit({ ...parts, source, signal, part: this.#part, onSnapshotDue: this.#wake });
@@ -91,7 +96,7 @@ export class Archiver implements ValidatorArchive {
       source,
       signal,
       part: this.#part,
-      ancestors: source.ancestors.map(({ group }) => new ArchivePart(parts.stores, group)),
+      stores: parts.stores,
       coldAfterMs: parts.coldAfterMs,
       isOutrun: () => this.#isOutrun,
       isWanted: (value) => this.#writer?.isTakingSnapshot === true || this.#backlog.usesAfter(this.#archived, value),
@@ -133,17 +138,25 @@ export class Archiver implements ValidatorArchive {
       location: this.#parts.stores.root.location,
       lagMs: Math.round(Math.max(0, this.#now - this.#lackingSince)),
       earliest: this.#earliest,
-      failure: this.#failures.get('writing') ?? this.#failures.get('deleting') ?? this.#audit.failureOf(this.#log),
+      failure: this.#failures.worst ?? this.#audit.failureOf(this.#log),
     };
   }
 
-  async flush(): Promise<void> {
-    if (this.#lackingSince === never || this.#rank === never || this.#stopping.signal.aborted) return;
+  /** True if the group's latest archived point can be restored. */
+  get isStored(): boolean {
+    return this.#log?.isSound === true;
+  }
+
+  /** Resolves with true when the archive has all changes so far, and with false if the store fails or time runs out. */
+  async flush(withinMs: number): Promise<boolean> {
+    if (this.#lackingSince === never || this.#rank === never) return true;
+    const at = this.#now;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#flush = { at: this.#now, resolve };
+    this.#flush = { at, resolve };
     this.#restUntil = -never;
     this.#wake();
-    await within(this.#source.clock, flushMs, promise);
+    await within(this.#source.clock, withinMs, promise);
+    return this.#lackingSince > at;
   }
 
   stop(): void {
@@ -187,7 +200,7 @@ export class Archiver implements ValidatorArchive {
   async #turn(): Promise<void> {
     const began = this.#now;
     this.#isBusy = true;
-    const restMs = await this.#attempt('writing', () => this.#work());
+    const restMs = await this.#failures.attempt('writing', () => this.#work());
     this.#isBusy = false;
     if (this.#stopping.signal.aborted) return;
     if (restMs === undefined) {
@@ -259,7 +272,7 @@ export class Archiver implements ValidatorArchive {
       const { value: newest } = await this.#part.snapshots().next();
       const snapshotAt = newest?.number ?? 0;
       if (snapshotAt > log.number + 1) log = undefined;
-      else if (snapshotAt < (log.generation?.number ?? 0) || !(await this.#isStored(log))) {
+      else if (snapshotAt < (log.generation?.number ?? 0) || !(await this.#hasEntries(log))) {
         this.#reportLost('entries or its last snapshot');
         log = undefined;
       }
@@ -271,7 +284,7 @@ export class Archiver implements ValidatorArchive {
   }
 
   /** Returns true if the store has the entries that a restore of the latest point reads. */
-  #isStored({ isSound, generation, number }: LogView): Promise<boolean> {
+  #hasEntries({ isSound, generation, number }: LogView): Promise<boolean> {
     return this.#part.hasEntries(isSound && generation !== undefined ? generation.from : Math.max(1, number), number);
   }
 
@@ -282,14 +295,13 @@ export class Archiver implements ValidatorArchive {
     if (base !== undefined) log.apply(base.entry, base.snapshot);
     const last = await this.#part.lastEntry(log.number);
     await this.#read(log);
-    if (last === undefined && this.#log === undefined) this.#warnOfNamesakes();
     if (last !== undefined && entryKey(log.number) < last.key) this.#reportLost(entryKey(log.number + 1));
     // New entries belong at the end, and not into a hole.
     while (last !== undefined && entryKey(log.number) < last.key) {
       log.skip();
       await this.#read(log);
     }
-    if (log.isSound && !(await this.#isStored(log))) {
+    if (log.isSound && !(await this.#hasEntries(log))) {
       log.isSound = false;
       this.#reportLost('entries');
     }
@@ -328,13 +340,6 @@ export class Archiver implements ValidatorArchive {
     this.#parts.report('error', lostObjects(this.#part, what));
   }
 
-  /** The objects of other groups must not hold up this one. */
-  #warnOfNamesakes(): void {
-    warningOfNamesakes(this.#parts.stores, this.#source, this.#stopping.signal)
-      .then((warning) => warning && this.#parts.report('warn', warning))
-      .catch(reportUnless(this.#source.onError, 'archiving', QuorateError));
-  }
-
   /** Finds out what the log lacks. */
   #compare(log: LogView): void {
     const backlog = this.#backlog;
@@ -360,40 +365,25 @@ export class Archiver implements ValidatorArchive {
   }
 
   async #expire(): Promise<void> {
-    const { stores, keepMs } = this.#parts;
+    const { heldHead, keepMs } = this.#parts;
     const part = this.#part;
-    await this.#attempt('deleting', async () => {
+    await this.#failures.attempt('deleting', async () => {
       const { time } = this.#source.replica();
       const base =
         this.#writer &&
         (await part.base(({ number, writtenAt }) => number > this.#expired && writtenAt <= time - keepMs));
       if (base !== undefined) {
         await deleteBefore(part, base, (hash) => this.#log?.blocks.has(hash) === true);
-        if (!base.snapshot.borrows) await deleteAncestors(stores, part, this.#source.ancestors, time);
         this.#expired = base.entry.number;
       }
+      const head = this.#writer !== undefined && this.isStored ? heldHead() : undefined;
+      if (head !== undefined) await deleteExpiredGroups(this.#parts, head, time, this.#stopping.signal);
+      this.#hasSwept ||= head !== undefined;
       this.#earliest = await part.earliest();
     });
-    const waitMs = this.#failures.has('deleting') ? this.#checkMs : snapshotIntervalMs(keepMs) / 4;
+    // A container may be replaced long before the usual interval has passed.
+    const isSoon = this.#failures.has('deleting') || (!this.#hasSwept && this.#rank === 0);
+    const waitMs = isSoon ? this.#checkMs : snapshotIntervalMs(keepMs) / 4;
     if (!this.#stopping.signal.aborted) this.#expiry.set(this.#now + waitMs);
-  }
-
-  /** Returns undefined if the work fails. The status then says why, until the same work succeeds. */
-  async #attempt<T>(what: 'writing' | 'deleting', work: () => Promise<T>): Promise<T | undefined> {
-    const { report, stores } = this.#parts;
-    try {
-      const result = await work();
-      if (this.#failures.delete(what) && this.#failures.size === 0)
-        report('warn', `The archive ${stores.root.location} works again.`);
-      return result;
-    } catch (error) {
-      if (this.#stopping.signal.aborted) return undefined;
-      const message = messageOf(error);
-      if (!(error instanceof QuorateError) && message !== this.#failures.get(what))
-        this.#source.onError(error, 'archiving');
-      else if (this.#failures.size === 0) report('error', `${message} The mesh goes on, and tries again.`);
-      this.#failures.set(what, message);
-      return undefined;
-    }
   }
 }

@@ -21,6 +21,7 @@ import {
   snapshotKey,
   snapshotNameIn,
 } from './format.ts';
+import { ancestorsFrom } from './origin.ts';
 
 /** A snapshot, and the entry that makes it count. */
 export interface Base {
@@ -139,7 +140,7 @@ export async function blocksOf(
   signal?: AbortSignal,
 ): Promise<Map<Hash, ArchivePart>> {
   const homes = new Map<Hash, ArchivePart>();
-  for (const { group, seq } of ancestors) {
+  for await (const { group, seq } of ancestorsFrom(stores, ancestors, signal)) {
     const part = new ArchivePart(stores, group, signal);
     // A backup file may be older than every snapshot.
     const base = (await part.base((name) => name.seq <= seq)) ?? (await part.base());

@@ -5,12 +5,15 @@
  * point after the base needs is listed by the base, or was written after it. All others are garbage, and stay so until
  * they are written again, which gives them another version. So this needs no lock, and any validator may run it.
  */
+import { ignoring } from '../../../base/catching.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { ObjectInfo } from '../../../storage/objects/object-store.ts';
-import type { Ancestor, ArchiveStores } from './archive.ts';
+import type { ArchiveSettings } from './archive.ts';
 import { inParallel } from './blocks.ts';
-import { entryKey, groupKey, nameIn } from './format.ts';
-import { ArchivePart, type Base } from './part.ts';
+import { entryKey, groupKey, nameIn, type SnapshotName } from './format.ts';
+import type { Head } from './head.ts';
+import { copyKey, type ListedGroup, listGroups, rolesIn } from './lineage.ts';
+import type { ArchivePart, Base } from './part.ts';
 
 /** The store's times are rounded, and its servers' clocks differ a little. Milliseconds. */
 const marginMs = 5_000;
@@ -46,32 +49,59 @@ export async function deleteBefore(
   });
 }
 
-/** Returns true if a group's last entry is from before its successor began. Otherwise they are two meshes. */
-export const hasEnded = (lastEntry: ObjectInfo, successor: ObjectInfo): boolean =>
-  lastEntry.modifiedAt <= successor.modifiedAt;
-
-/** Deletes the parts of ancestors that have ended, once their own retention has passed. `time` is agreed time. */
-export async function deleteAncestors(
-  stores: ArchiveStores,
-  { group, signal }: ArchivePart,
-  ancestors: readonly Ancestor[],
+/**
+ * Deletes the former groups and the copies of a mesh, once they have rested for their own retention and no other group
+ * borrows from them. Only the current group may call it. `time` is agreed time.
+ */
+export async function deleteExpiredGroups(
+  { stores, keepMs }: Pick<ArchiveSettings, 'stores' | 'keepMs'>,
+  head: Head,
   time: number,
+  signal?: AbortSignal,
 ): Promise<void> {
   const { root } = stores;
-  for (const ancestor of ancestors) {
-    const named = await root.stat(groupKey(ancestor.group), signal);
-    const own = named && (await root.stat(groupKey(group), signal));
-    if (named === undefined || own === undefined) continue;
-    const part = new ArchivePart(stores, ancestor.group, signal);
-    const { value: newest } = await part.snapshots().next();
-    // Without any snapshot, an earlier attempt has begun.
-    if (newest !== undefined) {
-      const last = (await part.lastEntry(newest.number)) ?? newest.object;
-      if (!hasEnded(last, own) || time - last.modifiedAt <= newest.keepMs) return;
-    }
-    for (const folder of ['snapshots/', '']) {
-      await inParallel(root.list(`${ancestor.group}/${folder}`, signal), (object) => root.delete(object, signal));
-    }
-    await root.delete(named, signal);
+  const groups = (await listGroups(stores, '', signal)).filter(({ mesh }) => mesh === head.mesh);
+  const roles = rolesIn(head, groups);
+  const horizonOf = ({ newest }: ListedGroup): number => time - (newest?.keepMs ?? keepMs);
+  // A mesh that merely has the same name is never deleted.
+  const ended = groups.filter(({ group }) => roles.get(group) === 'former' || roles.get(group) === 'copy');
+  const expired = new Map(
+    ended.filter((one) => endOf(one, head, groups) < horizonOf(one)).map((one) => [one.group, one]),
+  );
+  const lenders = new Set<string>();
+  const noteLenders = async (borrower: ListedGroup, fits: (name: SnapshotName) => boolean): Promise<void> => {
+    const [parent] = borrower.ancestors;
+    const lender = parent && expired.get(parent.group);
+    if (parent === undefined || lender === undefined || !(await mayBorrow(borrower.part, fits))) return;
+    lenders.add(lender.group);
+    await noteLenders(lender, ({ seq }) => seq <= parent.seq);
+  };
+  for (const kept of groups.filter(({ group }) => !expired.has(group))) {
+    await noteLenders(kept, ({ writtenAt }) => writtenAt <= horizonOf(kept));
   }
+  // The oldest goes first, because the role of a group may follow from its descendant.
+  for (const { group } of [...expired.values()].sort((a, b) => a.first.modifiedAt - b.first.modifiedAt)) {
+    if (lenders.has(group)) continue;
+    for (const folder of ['snapshots/', '']) {
+      await inParallel(root.list(`${group}/${folder}`, signal), (object) => root.delete(object, signal));
+    }
+    for (const key of [groupKey(group), copyKey(group)]) {
+      const object = await root.stat(key, signal);
+      if (object !== undefined) await root.delete(object, signal);
+    }
+  }
+}
+
+/** Returns when a group's retention began. A mesh may have been down for long before a restore replaced it. */
+function endOf({ group, last }: ListedGroup, { terms }: Head, groups: readonly ListedGroup[]): number {
+  const next = terms[terms.findIndex((term) => term.group === group) - 1];
+  const children = groups.filter(({ ancestors }) => ancestors[0]?.group === group);
+  return Math.max(last.modifiedAt, next?.since ?? 0, ...children.map(({ first }) => first.modifiedAt));
+}
+
+/** Looks at the newest snapshot that fits, or else at the oldest. One that cannot be read may borrow. */
+async function mayBorrow(part: ArchivePart, fits: (name: SnapshotName) => boolean): Promise<boolean> {
+  const earliest = await part.earliest();
+  const base = await part.base((name) => fits(name) || name.writtenAt === earliest).catch(ignoring('KEY_INVALID'));
+  return base?.snapshot.borrows !== false;
 }

@@ -113,6 +113,7 @@ export class Validator {
       clock,
       verifier,
       onFailed,
+      mayRelease: () => this.archive?.mayConfirm !== false,
       send: (to, packet) => {
         const isWithheld =
           decisions.has(numberOf(packet)) && wouldDiverge?.(to, parts.machine) === true && isValidator(this.group, to);
@@ -150,6 +151,7 @@ export class Validator {
     const { tools, definition, stores, machine, submit } = this.#parts;
     return tools.makeArchive?.({
       ...tools,
+      mesh: definition.name,
       group: idOf(definition),
       definition: encodeDefinition(definition),
       ancestors: definition.recovers,

@@ -34,6 +34,8 @@ export interface ReplicaDriverParts {
   readonly verifier: SignatureVerifier;
   /** Sends with best effort. Peers request lost messages again. */
   readonly send: SendPacket;
+  /** While this returns false, messages and events wait as they do for the disk. Call `release` when that ends. */
+  readonly mayRelease?: (() => boolean) | undefined;
   /** Called for each event, once the records before it are on disk. */
   readonly onEvent: (event: ReplicaEvent) => void;
   readonly onRefused: (from: NodeId, verdict: Verdict | 'overloaded' | 'foreign-request') => void;
@@ -60,6 +62,8 @@ const maxOnThread = 6;
 /** Limits on one peer's messages queued behind a verification. They fit the largest message and a few more. */
 const maxWaiting = 256;
 const maxWaitingBytes = 32 << 20;
+/** The most messages and events that wait for `mayRelease`. */
+const maxHeld = 1_024;
 /** The commands before a stable checkpoint leave the disk after this time. */
 const compactMs = 60_000;
 /** The core bounds one input, but after a restart one read of a socket brings the votes for a hundred batches. */
@@ -121,7 +125,7 @@ export class ReplicaDriver {
       if (parts.log.compact()) this.#compactSoon();
     });
     parts.log.listen({
-      onDurable: () => this.#release(),
+      onDurable: () => this.release(),
       onFailed: (error) => this.fail(error),
     });
   }
@@ -144,7 +148,7 @@ export class ReplicaDriver {
 
   /** Handles a message from an authenticated peer. Never throws. */
   receive(from: NodeId, packet: Packet): void {
-    if (!this.#running) return;
+    if (!this.#running || this.#isBackedUp) return;
     const queue = this.#waiting.get(from);
     if (queue === undefined) {
       this.#admit(from, packet);
@@ -177,7 +181,7 @@ export class ReplicaDriver {
 
   /** Calls `run` once the current state is on disk, or never if this replica stops first. Callbacks run in order. */
   whenDurable(run: () => void): void {
-    if (this.#gated.length === 0 && this.#parts.log.durable >= this.#written) run();
+    if (this.#gated.length === 0 && this.#parts.log.durable >= this.#written && !this.#isHeld) run();
     else this.#gated.push({ needs: this.#written, run });
   }
 
@@ -272,6 +276,8 @@ export class ReplicaDriver {
         this.#written = this.#parts.log.append(effect.record);
         break;
       case 'send':
+        if (!this.#isBackedUp) this.whenDurable(() => this.#emit(effect));
+        break;
       case 'event':
         this.whenDurable(() => this.#emit(effect));
         break;
@@ -328,7 +334,18 @@ export class ReplicaDriver {
     );
   }
 
-  #release(): void {
+  /** A replica that is held for long drops messages in both directions, as a network may. */
+  get #isBackedUp(): boolean {
+    return this.#gated.length >= maxHeld && this.#isHeld;
+  }
+
+  get #isHeld(): boolean {
+    return this.#parts.mayRelease?.() === false;
+  }
+
+  /** Sends and reports what has waited, as far as the disk and `mayRelease` allow. */
+  release(): void {
+    if (this.#isHeld) return;
     const { durable } = this.#parts.log;
     for (let first = this.#gated[0]; first !== undefined && first.needs <= durable; first = this.#gated[0]) {
       this.#gated.shift();

@@ -1,0 +1,101 @@
+/** With `archive.takeOver`: fills the directory of a starting node from the archive, unless it holds the mesh already. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
+import { createIdentity } from '../../base/identity/identity.ts';
+import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
+import { type Head, HeadObject, type Term } from '../../protocols/coordination/archive/head.ts';
+import { listGroups, roleIn } from '../../protocols/coordination/archive/lineage.ts';
+import { asMessage, findingOfRole } from '../../protocols/coordination/archive/role.ts';
+import { lostHead, takeHead } from '../../protocols/coordination/archive/succession.ts';
+import {
+  decodeDefinition,
+  defineGroup,
+  encodeDefinition,
+  idOf,
+} from '../../protocols/coordination/group/definition.ts';
+import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { keyName, readNodeId, replaceIdentity } from '../../storage/key-file.ts';
+import { openArchiveStores } from '../../storage/objects/open.ts';
+import { readClaims } from '../files/claims-file.ts';
+import { openDataDir } from '../files/open-data-dir.ts';
+import { groupMemory } from '../files/validator-files.ts';
+import type { Assembly } from '../parts.ts';
+import { groupsIn, iso, latestStored } from './archived-groups.ts';
+import { type Point, pointOf } from './archived-point.ts';
+import { writeRestoredNode } from './restored-node.ts';
+
+/** The caller holds the lock of the directory. Throws `ARCHIVE_UNAVAILABLE`, `KEY_INVALID` and `DATA_DIR_UNUSABLE`. */
+export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dataDir: string): Promise<void> {
+  const {
+    mesh,
+    logger,
+    signal,
+    coordination: { machines },
+  } = options;
+  const keys = readEncryptionKeys(options.encryptionKey);
+  const url = options.archive?.url ?? '';
+  const { root } = await openArchiveStores(url, undefined);
+  const archive = await openArchiveStores(url, keys, { readOnly: true });
+  try {
+    const object = new HeadObject(root, mesh, true);
+    const { head } = await object.read(signal);
+    if (await holdsMesh(dataDir, head, root.location)) return;
+    const unnamed = head === undefined ? await listGroups(archive, '', signal) : [];
+    if (unnamed.some((one) => one.newest && (one.mesh ?? mesh) === mesh)) throw lostHead(mesh);
+    // A node with the wrong key must fail before the running one has stopped for it.
+    await latestPoint(archive, head?.terms ?? []);
+    const cipher = await openDataDir(dataDir, keys, options);
+    const founder = createIdentity();
+    const group = defineGroup(mesh, [founder.id], 0);
+    if (head?.isReleased === false)
+      logger.info(`Waiting for node ${head.terms[0].writer} to hand over, or for its lease to end.`);
+    await takeHead({ object, clock, signal, term: { group: idOf(group), writer: founder.id } }, async (earlier) => {
+      const point = await latestPoint(archive, earlier);
+      // A directory without a key counts as empty, so an interrupted start begins anew.
+      await rm(join(dataDir, keyName), { force: true });
+      if (point === undefined) {
+        await groupMemory(dataDir).save(encodeDefinition(group));
+        return replaceIdentity(dataDir, founder, cipher);
+      }
+      const { asOf, losses } = await writeRestoredNode(dataDir, {
+        archive,
+        point,
+        values: 'unread',
+        cipher,
+        founder,
+        machines,
+      });
+      const taken = `This node has taken over the mesh from ${root.location}, as of ${iso(asOf)}.`;
+      if (losses.length === 0) logger.info(taken);
+      else logger.error(`${taken} But ${losses.join('; ')}. Put the objects back, or restore an earlier point.`);
+    });
+  } finally {
+    root.close();
+    archive.root.close();
+  }
+}
+
+/** Returns false for a directory that is empty, or whose group was replaced. Throws if it holds other data. */
+async function holdsMesh(dataDir: string, head: Head | undefined, location: string): Promise<boolean> {
+  const definition = decodeDefinition((await groupMemory(dataDir).load()) ?? new Uint8Array(0));
+  if (definition === undefined || (await readNodeId(dataDir)) === undefined) return false;
+  const group = idOf(definition);
+  const claim = (await readClaims(dataDir))[group];
+  const role = roleIn(head, { group, ancestors: definition.recovers, isCopy: claim === 'copy' });
+  if (role === 'current' || role === 'former') return role === 'current';
+  if (claim !== 'copy' && (head === undefined || claim === 'any' || claim === head.beat)) return true;
+  const advice = `To take over, start with an empty directory in place of ${dataDir}. To run this data, leave out takeOver.`;
+  throw new QuorateError('DATA_DIR_UNUSABLE', asMessage({ ...findingOfRole(role, location, group), advice }), {
+    path: dataDir,
+  });
+}
+
+/** Lists one group at a time, because each replacement within the retention has left one. */
+export async function latestPoint(archive: ArchiveStores, terms: readonly Term[]): Promise<Point | undefined> {
+  for (const term of terms) {
+    const found = await latestStored([term], await groupsIn(archive, term.group), archive.root.location);
+    if (found !== undefined) return pointOf(found, Number.POSITIVE_INFINITY);
+  }
+  return undefined;
+}
