@@ -45,6 +45,7 @@ export class PartKey {
   #next: Promise<KeyState | undefined> | undefined;
   /** Set by the first read of a data key only, or nodes with their keys in different orders would take turns. */
   #rewrapped: Uint8Array | undefined;
+  #isWriter = false;
 
   constructor(store: ObjectStore, settings: PartSettings, closed: AbortSignal) {
     this.#store = store;
@@ -88,7 +89,8 @@ export class PartKey {
 
   async #read(): Promise<KeyState | undefined> {
     const at = this.#settings.clock.now();
-    const bytes = await this.#store.get(keyName, this.#closed);
+    let bytes = await this.#store.get(keyName, this.#closed);
+    if (bytes && !isIntact(bytes) && this.held && this.#isWriter) bytes = await this.#mend(this.held);
     this.#seen = undefined;
     const state = bytes && this.#decode(bytes);
     this.held = state ?? this.held;
@@ -96,8 +98,17 @@ export class PartKey {
     return state;
   }
 
+  /** Writes the held key over a damaged one, and returns what is stored then. */
+  async #mend(held: KeyState): Promise<Uint8Array | undefined> {
+    const object = await this.#store.stat(keyName, this.#closed);
+    const bytes = await this.#store.get(keyName, this.#closed);
+    if (object && bytes && !isIntact(bytes)) await this.#store.replace(object, this.#encode(held), this.#closed);
+    return this.#store.get(keyName, this.#closed);
+  }
+
   /** Only for a writer. A restored copy with a new key reads the part of a mesh that may still run with the old one. */
   async rewrap(state: KeyState): Promise<void> {
+    this.#isWriter = true;
     const wrapped = this.#rewrapped;
     if (wrapped === undefined) return;
     // Writes run side by side, and one of them is enough.
@@ -120,7 +131,7 @@ export class PartKey {
 
   #decode(bytes: Uint8Array): KeyState {
     const body = bytes.subarray(4);
-    if (!checksum(body).equals(bytes.subarray(0, 4))) throw damaged(this.#store, keyName);
+    if (!isIntact(bytes)) throw damaged(this.#store, keyName);
     const [flag, length = 0] = body;
     this.refusesPlain = flag === 0;
     const wrapped = body.subarray(2, 2 + length);
@@ -142,6 +153,7 @@ export class PartKey {
 }
 
 const checksum = (bytes: Uint8Array): Buffer => hash('sha256', bytes, 'buffer').subarray(0, 4);
+const isIntact = (bytes: Uint8Array): boolean => checksum(bytes.subarray(4)).equals(bytes.subarray(0, 4));
 
 export function damaged(store: ObjectStore, key: string, why = 'it is damaged'): Error {
   const text = `${why}. Put it back from a copy or an earlier version, and check who else writes there`;

@@ -107,11 +107,11 @@ test('blocks that the store lists but refuses to read are a failure', async () =
 });
 
 test.each([
-  ['/blocks/', 'flipped', 'repaired'],
-  ['/log/', 'cut', 'repaired'],
-  ['/key', 'removed', 'repaired'],
-  ['/key', 'flipped', 'reported'],
-] as const)('in a quiet, encrypted archive, %s is %s, and then %s', async (part, how, outcome) => {
+  ['/blocks/', 'flipped'],
+  ['/log/', 'cut'],
+  ['/key', 'removed'],
+  ['/key', 'flipped'],
+] as const)('in a quiet, encrypted archive, %s is %s, and then repaired', async (part, how) => {
   const rng = seededRng(1);
   const keys = new EncryptionKeys(rng.bytes(32));
   await using world = await archivedMesh({ nodes: 1 }, { keys });
@@ -121,6 +121,6 @@ test.each([
   for (const key of named(world.store, part)) harm(world.store, key, how, rng);
   expect(await isListedAsSound(world.store, keys)).toBe(false);
   await world.advance(45_000);
-  expect(await isListedAsSound(world.store, keys)).toBe(outcome === 'repaired');
-  expect(node.status().coordination.archive?.failure === undefined).toBe(outcome === 'repaired');
+  expect(await isListedAsSound(world.store, keys)).toBe(true);
+  expect(node.status().coordination.archive?.failure).toBeUndefined();
 });
