@@ -79,7 +79,8 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * The directory for the node's key, its copy of the shared state, and its validator's data. It is created if it is
    * missing. Only one process can use it at a time. With `discover: false` and no `dataDir`, the node has a new
-   * identity at each start.
+   * identity at each start. Processes that run together on a machine share the first one's validator. A new directory
+   * with nobody to join starts empty.
    * @defaultValue a directory under `QUORATE_STATE_DIR`, which `discover` chooses
    */
   readonly dataDir?: string;

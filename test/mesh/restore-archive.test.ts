@@ -2,7 +2,7 @@
 
 import { existsSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../src/index.ts';
 import { listArchive, restoreFromArchive } from '../../src/node/backup/from-archive.ts';
@@ -199,4 +199,19 @@ it('takes over an archive without a head only after a promotion', async () => {
     'is now the mesh',
   );
   expect(await has(await start(), 'a', 1)).toBe(true);
+});
+
+it('a copy on the machine of its mesh neither meets that nor takes its seat', async () => {
+  const { archive, restore } = await place();
+  vi.stubEnv('QUORATE_STATE_DIR', join(archive, '../state'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const start = () => node({ archive, coordination: { timeoutMs } });
+  const live = await start();
+  await write(live, 'a', 1);
+  const copy = await restore('copy');
+  await write(copy, 'a', 2);
+  await live.stop();
+  const again = await start();
+  expect([await has(again, 'a', 1), await has(copy, 'a', 2)]).toEqual([true, true]);
+  expect([again, copy].map((mesh) => mesh.status().members.alive)).toEqual([1, 1]);
 });

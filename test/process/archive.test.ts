@@ -1,4 +1,5 @@
 /** A mesh of real processes loses every disk, and comes back from an encrypted archive on a real S3 server. */
+
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { constants, gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { verifyArchive } from '../../src/admin.ts';
 import { attempt } from '../../src/base/catching.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 import { readEncryptionKeys } from '../../src/storage/encryption/keys.ts';
@@ -160,7 +162,11 @@ test.skipIf(lacksSeaweed)('a mesh without disks comes back, at the latest point 
   await using first = await startThree();
   await storeSecrets(first);
   await archived(first);
-  const beforeDeletion = new Date().toISOString();
+  await first.coordination.counter('between').add(1);
+  await archived(first);
+  // Points are in agreed time, which lags behind this clock after a view change.
+  const { asOf } = await verifyArchive(url, { encryptionKey: readFileSync(keyFile, 'utf8') });
+  const beforeDeletion = new Date(asOf).toISOString();
   await first.coordination.counter('between').add(1);
   await archived(first);
   expect(await first.agents.deleteAll('user')).toBe(2);

@@ -5,13 +5,15 @@
  * The first set has the site's root, and each further one a folder in its `apart/`. A set lists the paths that have
  * started in it in `members/`, so they find it in any order of starts, and also when their disk is empty or missing.
  */
+
 import { hash } from 'node:crypto';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { continues, idOf } from '../../protocols/coordination/group/definition.ts';
 import { replaceWhole } from '../../storage/whole-file.ts';
+import { readClaims } from '../files/claims-file.ts';
 import { validatorFiles } from '../files/validator-files.ts';
-import { groupIn, ifPresent, validatorDirIn } from './site-root.ts';
+import { groupIdIn, groupIn, ifPresent, validatorDirIn } from './site-root.ts';
 
 const nameOf = (dataDir: string): string => hash('sha256', dataDir, 'hex').slice(0, 16);
 const membersIn = (root: string): string => join(root, 'members');
@@ -45,6 +47,8 @@ export async function chooseSet(first: string, { state, dataDir, mayFound, runni
     return running[0] ?? (await find(await setsOf(first), (root) => exists(join(root, 'node-1')))) ?? first;
   }
   const known = await setOf(first, dataDir);
+  if (await isCopyOf(await validatorDirIn(known ?? first), dataDir, running.includes(known ?? first)))
+    return join(first, 'apart', nameOf(dataDir));
   if (known !== undefined) return known;
   // Without a list of members, any directory may be one that relies on the first set.
   const mayPart = mayFound && seat !== undefined && (await exists(membersIn(first)));
@@ -54,6 +58,13 @@ export async function chooseSet(first: string, { state, dataDir, mayFound, runni
   // A validator's directory that was moved here keeps its data. A recovered one replaces the first set's validator.
   const isForeign = group.recovers.length === 0 && (await groupIn(seat)) !== undefined;
   return isForeign && (await validatorFiles(dataDir, true).beganAt(group)) !== undefined ? apart : first;
+}
+
+/** Returns true if `dataDir` was restored as a copy, or beside a set that runs again. It must not take its seat. */
+async function isCopyOf(seat: string | undefined, dataDir: string, isRunning: boolean): Promise<boolean> {
+  if (seat === undefined || seat === dataDir) return false;
+  const claim = (await readClaims(dataDir))[(await groupIdIn(dataDir)) ?? ''];
+  return claim === 'copy' || (typeof claim === 'number' && isRunning);
 }
 
 /** Returns the set whose validator is in `dataDir`, or has the group that it follows, or else the set that lists it. */
@@ -67,6 +78,7 @@ async function setOf(first: string, dataDir: string): Promise<string | undefined
   };
   return (
     (await find(roots, async (root) => (await validatorDirIn(root)) === dataDir)) ??
+    (own && (await find(roots, async (root) => (await groupIdIn(await validatorDirIn(root))) === idOf(own)))) ??
     (await find(roots, hasGroup)) ??
     (await find(roots, (root) => exists(memberFile(root, dataDir))))
   );

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../../src/index.ts';
-import { groupKey } from '../../../src/protocols/coordination/archive/format.ts';
+import { groupKey, snapshotKey } from '../../../src/protocols/coordination/archive/format.ts';
 import { defineGroup, encodeDefinition, idOf } from '../../../src/protocols/coordination/group/definition.ts';
 import { archivedMesh, frozen, restored } from './archived-mesh.ts';
 
@@ -96,11 +96,14 @@ test('an empty mesh warns of an earlier one with its name, and of no other', asy
   };
   const groupOf = (name: string) => {
     const definition = defineGroup(name, [createIdentity(seededRng(9).bytes(32)).id], 0);
-    return [groupKey(idOf(definition)), encodeDefinition(definition)] as const;
+    const snapshot = snapshotKey({ number: 1, writtenAt: 0, seq: 0, keepMs: 0, hash: idOf(definition) });
+    return [groupKey(idOf(definition)), `${idOf(definition)}/${snapshot}`].map(
+      (key) => [key, encodeDefinition(definition)] as const,
+    );
   };
-  const { reports, name } = await reportsBeside([groupOf('another')]);
+  const { reports, name } = await reportsBeside(groupOf('another'));
   expect(reports).toEqual([]);
-  expect((await reportsBeside([groupOf(name)])).reports).toEqual([
-    expect.stringContaining('quorate restore --from memory: --group'),
+  expect((await reportsBeside(groupOf(name))).reports).toEqual([
+    expect.stringContaining('quorate restore --from memory: --list'),
   ]);
 });
