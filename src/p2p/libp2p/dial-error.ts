@@ -60,7 +60,7 @@ function keysDiffer({ hasWrongOpening, first, bytesRead }: GuardedConnection, ke
 /** The start of a nonce may be printable for a few bytes, but almost never for this many. */
 const minTextBytes = 12;
 
-export function looksLikeText(bytes: Uint8Array): boolean {
+function looksLikeText(bytes: Uint8Array): boolean {
   const isPrintable = (byte: number): boolean => (byte >= 0x20 && byte < 0x7f) || byte === 0x0a || byte === 0x0d;
   return bytes.length >= minTextBytes && bytes.every(isPrintable);
 }

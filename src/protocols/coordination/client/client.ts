@@ -9,7 +9,6 @@ import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
-import { clientFormat, type Features, featuresOf, newestFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import { FormatGate, type FormatGateParts } from './format-gate.ts';
@@ -177,11 +176,6 @@ export class CommandClient {
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
   hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
     return this.#gate.hasFormat(format, options);
-  }
-
-  /** Returns the rules that the group follows, as its reducers see them. Rejects like `query`. */
-  async features(options?: OrderingOptions): Promise<Features> {
-    return featuresOf((await this.hasFormat(newestFormat, options)) ? newestFormat : clientFormat);
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
