@@ -4,7 +4,7 @@ import { join } from 'node:path';
 /**
  * The import rules (see the map in ARCHITECTURE.md):
  *
- *   base  ←  storage, crdt, p2p  ←  protocols  ←  agents  ←  migrate  ←  node  ←  control  ←  index.ts  ←  integrations  ←  cli
+ *   base ← storage, crdt, p2p ← protocols ← work ← agents ← migrate ← node ← control ← index.ts ← integrations ← cli
  *
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
  * `test/tooling/import-rules.slow.test.ts` plants violations and checks that each of these rules reports them.
@@ -28,6 +28,7 @@ const stack = [
   ['node'],
   ['migrate'],
   ['agents'],
+  ['work'],
   ['protocols'],
   ['crdt', 'p2p', 'storage'],
   ['base'],
@@ -38,7 +39,7 @@ function above(folder) {
   return [layers(...rows.flat().filter((other) => other !== folder)), top];
 }
 /** What a mesh is made of. The folders above `node` reach it through the public interface. */
-const internals = layers('crdt', 'p2p', 'protocols', 'agents', 'migrate', 'node');
+const internals = layers('crdt', 'p2p', 'protocols', 'work', 'agents', 'migrate', 'node');
 
 /** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
@@ -46,6 +47,7 @@ const rows = [
   ['variables'],
   ['infrastructure'],
   ['coordination'],
+  ['store'],
   ['registry'],
   ['sharing'],
   ['messaging'],
@@ -91,6 +93,7 @@ export default {
       'crdt-is-pure': ['crdt', 'Feeds and views must not depend on the network, the disk or protocols.'],
       'p2p-moves-bytes': ['p2p', 'The network layer must not depend on agents, feeds, proposals or the disk.'],
       'protocols-know-no-faces': ['protocols', 'Agents and the node import protocols, never the other way round.'],
+      'work-knows-no-agents': ['work', 'Agents build on workflows and streams, never the other way round.'],
       'agents-stand-on-protocols': ['agents', 'The node assembles the agent layer, never the other way round.'],
       'migrations-stand-on-agents': ['migrate', 'The node hands the migrations what they need of it.'],
       'mesh-knows-no-faces': ['node', 'The composition root must work without a command line.'],
@@ -105,6 +108,22 @@ export default {
           { path: partsOf(...rows.slice(0, higher + 1)) },
         ),
       ),
+    rule(
+      'store-has-one-interface',
+      'Import store.ts to use the store, and declare.ts to add tables and commands to it.',
+      { path: layers('agents', 'work', 'protocols'), pathNot: partsOf('store') },
+      {
+        path: '^src/protocols/store/[^/]+/',
+        // `mesh.coordination` hands these on to users.
+        pathNot: '/store/(certificates/|quota/(usage|storage-watch)|group/validators)',
+      },
+    ),
+    rule(
+      'agents-use-public-coordination',
+      'Agents use locks and votes as applications do. Only the list of reducers needs more.',
+      { path: layers('agents'), pathNot: '^src/agents/reducers\\.ts$' },
+      { path: partsOf('coordination'), pathNot: '/coordination\\.ts$' },
+    ),
     rule(
       'pbft-core-is-pure',
       'The agreement protocol is a pure state machine. It must not import feeds, the network or other protocols.',

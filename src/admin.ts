@@ -4,9 +4,7 @@
  */
 
 export type { AgentState, AgentStatus, RebalanceOptions } from './agents/agents.ts';
-export type { OutboxEntry } from './agents/outbox/outbox.ts';
 export type { Placement, Rebalancing } from './agents/placement/placement.ts';
-export type { WorkflowEvent } from './agents/workflows/workflows.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export {
@@ -33,16 +31,7 @@ export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
 export { vacantDataDir } from './node/site/vacant-data-dir.ts';
 export { validatorDataDir } from './node/site/validator-data-dir.ts';
-export type { ArchiveRole } from './protocols/coordination/archive/role.ts';
-export type {
-  ArchiveHealth,
-  AwaitedCandidate,
-  CoordinationStatus,
-  OrderingStatus,
-  ReplicaHealth,
-  RivalGroup,
-} from './protocols/coordination/coordination.ts';
-export type { FoundingStatus } from './protocols/coordination/group/founding.ts';
+export type { CoordinationStatus } from './protocols/coordination/coordination.ts';
 export type { AuctionSummary } from './protocols/coordination/primitives/auctions/auctions.ts';
 export type { BarrierStatus } from './protocols/coordination/primitives/barrier/barrier.ts';
 export type {
@@ -52,22 +41,33 @@ export type {
   GrantWaiter,
 } from './protocols/coordination/primitives/grants/grants.ts';
 export type { TaskQuestion, TaskQueueStatus } from './protocols/coordination/primitives/tasks/tasks.ts';
-export type {
-  ValidatorChange,
-  ValidatorChangeOptions,
-  ValidatorHealth,
-  ValidatorSet,
-  Validators,
-} from './protocols/coordination/validators.ts';
 export type { AgentBreakerStatus, BreakerStatus } from './protocols/infrastructure/breaker/breaker.ts';
 export type { EndedCall, InfrastructureStatus } from './protocols/infrastructure/infrastructure.ts';
 export type { RateLimiterStatus, SharedLimit } from './protocols/infrastructure/limiter/limiter.ts';
 export type { MonitorStatus } from './protocols/infrastructure/monitor/monitor.ts';
 export type { Accusation, Checkup } from './protocols/membership/membership.ts';
 export type { MailboxStatus } from './protocols/messaging/messaging.ts';
+export type { ArchiveRole } from './protocols/store/archive/role.ts';
+export type { FoundingStatus } from './protocols/store/group/founding.ts';
+export type {
+  ValidatorChange,
+  ValidatorChangeOptions,
+  ValidatorHealth,
+  ValidatorSet,
+  Validators,
+} from './protocols/store/group/validators.ts';
+export type {
+  ArchiveHealth,
+  AwaitedCandidate,
+  OrderingStatus,
+  ReplicaHealth,
+  RivalGroup,
+} from './protocols/store/status.ts';
 export type {
   AnnouncedVariable,
   ObservedVariable,
   VariableExplanation,
   VariableStatus,
 } from './protocols/variables/variables.ts';
+export type { OutboxEntry } from './work/outbox/outbox.ts';
+export type { WorkflowEvent } from './work/workflows/workflows.ts';

@@ -1,13 +1,15 @@
 /** `quorate/certificates`: stores and verifies the signed results of votes and auctions. Needs no running mesh. */
 
-export type { Certificate } from './protocols/coordination/certificates/certificate.ts';
+export { type AuctionStatement, verifyAuction } from './protocols/coordination/primitives/auctions/statement.ts';
+export { type CertifiedDecision, verifyDecision } from './protocols/coordination/primitives/proposals/decisions.ts';
+export type { Certificate } from './protocols/store/certificates/certificate.ts';
 export {
   type CertificateJson,
   certificateFromJson,
   certificateToJson,
   decodeCertificate,
   encodeCertificate,
-} from './protocols/coordination/certificates/certificate-codec.ts';
+} from './protocols/store/certificates/certificate-codec.ts';
 export {
   type CertificateProblem,
   type CertificateTrust,
@@ -16,6 +18,4 @@ export {
   type GroupTrust,
   type LocalTrust,
   verifyCertificate,
-} from './protocols/coordination/certificates/verify.ts';
-export { type AuctionStatement, verifyAuction } from './protocols/coordination/primitives/auctions/statement.ts';
-export { type CertifiedDecision, verifyDecision } from './protocols/coordination/primitives/proposals/decisions.ts';
+} from './protocols/store/certificates/verify.ts';

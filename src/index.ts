@@ -28,7 +28,6 @@
  */
 
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
-export type {} from './admin.ts';
 export type {
   AgentContext,
   AgentDetails,
@@ -52,52 +51,8 @@ export type {
 export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
 export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
 export type { AgentList, AgentLists } from './agents/lists/lists.ts';
-export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
-export type {
-  ListSchedulesOptions,
-  ScheduleDefinition,
-  ScheduleDetails,
-  SchedulePolicy,
-  ScheduleStatus,
-  Schedules,
-  ScheduleTarget,
-  ScheduleTick,
-  ScheduleTiming,
-} from './agents/schedules/schedules.ts';
-export { tickOf } from './agents/schedules/tick-id.ts';
-export type {
-  AgentStreams,
-  ListStreamsOptions,
-  OpenStreamOptions,
-  ReadStreamOptions,
-  Stream,
-  StreamEntry,
-  StreamInfo,
-  StreamItem,
-  StreamNotice,
-  StreamReaderInfo,
-  StreamRetention,
-  StreamStatus,
-  Streams,
-  StreamWriter,
-} from './agents/streams/streams.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
-export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
-export type { StepsOptions, WorkflowStep } from './agents/workflows/step.ts';
-export type {
-  HistoryOptions,
-  ListRunsOptions,
-  RerunOptions,
-  RunStatusOptions,
-  StartRunOptions,
-  Workflow,
-  WorkflowOptions,
-  WorkflowRun,
-  WorkflowStatus,
-  Workflows,
-  WorkflowWait,
-} from './agents/workflows/workflows.ts';
 export type {
   Access,
   AccessGrant,
@@ -118,7 +73,6 @@ export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.
 export type { TraceContext } from './base/reporting/telemetry.ts';
 export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
-export type {} from './certificates.ts';
 export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';
 export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry/queries.ts';
 export type {
@@ -133,7 +87,6 @@ export * from './deprecated/exports.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';
-export type { OrderingOptions, ReadOptions } from './protocols/coordination/client/ordering.ts';
 export type { Coordination } from './protocols/coordination/coordination.ts';
 export type {
   Counter,
@@ -217,7 +170,6 @@ export type {
   Tasks,
   WorkerOptions,
 } from './protocols/coordination/primitives/tasks/tasks.ts';
-export type { StorageUsage, StorageUser } from './protocols/coordination/storage/usage.ts';
 export type {
   DocumentInfo,
   DocumentNews,
@@ -297,6 +249,8 @@ export type {
 } from './protocols/registry/registry.ts';
 export type { AgentTool } from './protocols/registry/tools.ts';
 export type { Scope } from './protocols/sharing/shared-entries.ts';
+export type { OrderingOptions, ReadOptions } from './protocols/store/options.ts';
+export type { StorageUsage, StorageUser } from './protocols/store/quota/usage.ts';
 export type {
   AffectedAgents,
   BuiltInRule,
@@ -317,3 +271,47 @@ export type {
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
+export type { Kept, Outbox, OutboxOptions, Undelivered } from './work/outbox/outbox.ts';
+export type {
+  ListSchedulesOptions,
+  ScheduleDefinition,
+  ScheduleDetails,
+  SchedulePolicy,
+  ScheduleStatus,
+  Schedules,
+  ScheduleTarget,
+  ScheduleTick,
+  ScheduleTiming,
+} from './work/schedules/schedules.ts';
+export { tickOf } from './work/schedules/tick-id.ts';
+export type {
+  AgentStreams,
+  ListStreamsOptions,
+  OpenStreamOptions,
+  ReadStreamOptions,
+  Stream,
+  StreamEntry,
+  StreamInfo,
+  StreamItem,
+  StreamNotice,
+  StreamReaderInfo,
+  StreamRetention,
+  StreamStatus,
+  Streams,
+  StreamWriter,
+} from './work/streams/streams.ts';
+export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
+export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
+export type {
+  HistoryOptions,
+  ListRunsOptions,
+  RerunOptions,
+  RunStatusOptions,
+  StartRunOptions,
+  Workflow,
+  WorkflowOptions,
+  WorkflowRun,
+  WorkflowStatus,
+  Workflows,
+  WorkflowWait,
+} from './work/workflows/workflows.ts';

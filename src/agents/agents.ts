@@ -9,11 +9,11 @@ import type { AgentId, Value } from '../base/value.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
+import type { AgentStreams } from '../work/streams/streams.ts';
 import type { AgentAlarms } from './alarms/alarms.ts';
 import type { DurableRef } from './durable/durable.ts';
 import type { AgentLists } from './lists/lists.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
-import type { AgentStreams } from './streams/streams.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */

@@ -5,7 +5,7 @@ import { text as textUpTo } from '../base/checks/arguments.ts';
 import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { agentIdProblem } from '../crdt/registry/record.ts';
-import { orderingOptions, signalArguments } from '../protocols/coordination/client/arguments.ts';
+import { orderingOptions, signalArguments } from '../protocols/store/store.ts';
 
 const kindName = textUpTo(128);
 const keyText = 'must be a number, or a string that is not empty';

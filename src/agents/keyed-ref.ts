@@ -8,11 +8,11 @@ import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messa
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
+import type { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type { KeyedMessaging, StartedAgent } from './agents.ts';
 import { type CallerParts, callMaybeDurable, durableCalls } from './durable/durable-caller.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import type { SupervisedAgents } from './supervision/supervised-agents.ts';
-import type { MeshWorkflows } from './workflows/mesh-workflows.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;
@@ -40,7 +40,7 @@ export function keyedTarget(
   const caller: CallerParts = {
     messaging,
     workflows,
-    tools: workflows.worker.tools,
+    store: workflows.worker.store,
     agent: id,
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
     mayBeDurable: () => kinds.mayBeDurable(kind),

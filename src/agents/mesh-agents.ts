@@ -6,8 +6,6 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
-import { orderingArguments } from '../protocols/coordination/client/arguments.ts';
-import { maxValueBytes } from '../protocols/coordination/machine/limits.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
@@ -16,6 +14,10 @@ import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
+import { maxValueBytes } from '../protocols/store/declare.ts';
+import { orderingArguments } from '../protocols/store/store.ts';
+import type { OwnedResources } from '../work/owned-resources.ts';
+import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type {
   AgentDetails,
   AgentFactory,
@@ -49,7 +51,7 @@ import {
   startArguments,
   stopArguments,
 } from './arguments.ts';
-import type { AgentFeatures, OwnedResources, PlainContext } from './context.ts';
+import type { AgentFeatures, PlainContext } from './context.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
@@ -76,7 +78,6 @@ import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 import { serveViews } from './views/view-host.ts';
 import { ViewWatches } from './views/view-watches.ts';
-import { MeshWorkflows } from './workflows/mesh-workflows.ts';
 
 export interface MeshAgentsParts
   extends Omit<
@@ -133,7 +134,7 @@ export class MeshAgents implements Agents {
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
-    this.#runs = new MeshWorkflows(parts.workflows.worker.tools);
+    this.#runs = new MeshWorkflows(parts.workflows.worker.store);
     const durable = new DurableHost(this.#runs);
     parts.messaging.dispatcher.durable = durable;
     parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;

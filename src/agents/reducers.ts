@@ -1,19 +1,18 @@
 /** The machine that orders a node's commands: the primitives, workflows, saved states, schedules, streams, documents. */
 
-import type { Reducers } from '../protocols/coordination/machine/machine.ts';
-import type { RowReader, Table } from '../protocols/coordination/machine/rows.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
+import type { Reducers, RowReader, Table } from '../protocols/store/declare.ts';
+import { alarmsOf } from '../work/schedules/alarm-names.ts';
+import { SchedulesReducer } from '../work/schedules/reducer.ts';
+import { schedules } from '../work/schedules/store.ts';
+import { StreamsReducer } from '../work/streams/reducer.ts';
+import { heads } from '../work/streams/store.ts';
+import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
-import { alarmsOf } from './schedules/alarm-names.ts';
-import { SchedulesReducer } from './schedules/reducer.ts';
-import { schedules } from './schedules/store.ts';
 import { ArchiveReducer, type OwnsRows } from './states/reducer.ts';
-import { StreamsReducer } from './streams/reducer.ts';
-import { heads } from './streams/store.ts';
-import { JournalReducer } from './workflows/journal/reducer.ts';
 
 const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, prefix: string): boolean =>
   rows

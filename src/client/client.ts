@@ -1,12 +1,12 @@
 /** The interface of `quorate/client`. It has the names of `Mesh`, wherever that has the thing. */
 import type { AgentKind, AnyApi } from '../agents/agents.ts';
-import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../agents/streams/streams.ts';
-import type { WorkflowStatus } from '../agents/workflows/workflows.ts';
 import type { Arrived } from '../base/arrived.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { MapChange, MapEntry, Versioned } from '../protocols/coordination/primitives/atoms/atoms.ts';
 import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
+import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../work/streams/streams.ts';
+import type { WorkflowStatus } from '../work/workflows/workflows.ts';
 
 export interface ClientOptions {
   /**

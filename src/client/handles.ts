@@ -1,9 +1,10 @@
 /** The handles of a client: each method is a route of the HTTP API. */
-import type { StreamEntry } from '../agents/streams/streams.ts';
+
 import { ignoring } from '../base/catching.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { closable } from '../base/runtime/closable.ts';
 import type { MapChange, MapEntry } from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type { StreamEntry } from '../work/streams/streams.ts';
 import type {
   Client,
   ClientCallOptions,

@@ -1,15 +1,15 @@
 /** Conformance suite for `Proposals`. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { verifyDecision } from '../protocols/coordination/primitives/proposals/decisions.ts';
+import type { Decision, Proposals, Voter } from '../protocols/coordination/primitives/proposals/proposals.ts';
 import {
   certificateFromJson,
   certificateToJson,
   decodeCertificate,
   encodeCertificate,
-} from '../protocols/coordination/certificates/certificate-codec.ts';
-import type { CertificateTrust } from '../protocols/coordination/certificates/verify.ts';
-import { verifyDecision } from '../protocols/coordination/primitives/proposals/decisions.ts';
-import type { Decision, Proposals, Voter } from '../protocols/coordination/primitives/proposals/proposals.ts';
+} from '../protocols/store/certificates/certificate-codec.ts';
+import type { CertificateTrust } from '../protocols/store/certificates/verify.ts';
 import { type AgentNode, failure, type MeshSubject, nodeAt, suite } from './suite.ts';
 
 export interface ProposalNode extends AgentNode {

@@ -11,11 +11,11 @@ import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Rng, seededRng } from '../base/runtime/clock.ts';
 import type { Value } from '../base/value.ts';
-import type { Answer } from '../protocols/coordination/machine/context.ts';
 import type {
   RunningMachine,
   StateMachineDefinition,
 } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+import type { Answer } from '../protocols/store/machine/context.ts';
 
 export interface DeterminismOptions<QueryInput> {
   /** Seeds the choice of times, clients and restore points. The same seed repeats a run. Default 1. */

@@ -1,10 +1,10 @@
 /** Conformance suite for `Schedules`. It runs in real time, so most cases use `at` and `trigger`. */
 import assert from 'node:assert/strict';
-import type { ScheduleDefinition, ScheduleDetails, Schedules } from '../agents/schedules/schedules.ts';
-import { tickOf } from '../agents/schedules/tick-id.ts';
-import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { CallContext } from '../protocols/messaging/messaging.ts';
+import type { ScheduleDefinition, ScheduleDetails, Schedules } from '../work/schedules/schedules.ts';
+import { tickOf } from '../work/schedules/tick-id.ts';
+import type { Workflows } from '../work/workflows/workflows.ts';
 import {
   type AgentNode,
   type Cases,

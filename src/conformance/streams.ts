@@ -1,7 +1,7 @@
 /** Conformance suite for `Streams`. */
 import assert from 'node:assert/strict';
-import type { Stream, StreamEntry, Streams } from '../agents/streams/streams.ts';
 import { NonRetryableError } from '../base/thrown.ts';
+import type { Stream, StreamEntry, Streams } from '../work/streams/streams.ts';
 import {
   type Cases,
   eventually,

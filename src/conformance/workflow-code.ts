@@ -1,10 +1,10 @@
 /** Conformance cases for races, errors, children and new beginnings in the code of a workflow. */
 
 import assert from 'node:assert/strict';
-import type { Flow } from '../agents/workflows/calls.ts';
-import type { WorkflowRun, Workflows } from '../agents/workflows/workflows.ts';
 import { ignoring } from '../base/catching.ts';
 import { NonRetryableError } from '../base/thrown.ts';
+import type { Flow } from '../work/workflows/calls.ts';
+import type { WorkflowRun, Workflows } from '../work/workflows/workflows.ts';
 import { type Cases, failure, longTimeout, type MeshSubject, nodeAt } from './suite.ts';
 
 type Subject = MeshSubject<{ readonly workflows: Workflows }>;

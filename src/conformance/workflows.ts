@@ -1,8 +1,8 @@
 /** Conformance suite for `Workflows`. */
 import assert from 'node:assert/strict';
-import type { Flow, StepContext } from '../agents/workflows/calls.ts';
-import type { WorkflowRun, Workflows } from '../agents/workflows/workflows.ts';
 import { QuorateError } from '../base/errors.ts';
+import type { Flow, StepContext } from '../work/workflows/calls.ts';
+import type { WorkflowRun, Workflows } from '../work/workflows/workflows.ts';
 import {
   type Cases,
   eventually,

@@ -7,12 +7,12 @@ import type { AgentId, Value } from '../base/value.ts';
 import type * as certificates from '../certificates.ts';
 import type * as criteria from '../crdt/registry/criteria.ts';
 import type * as queries from '../crdt/registry/queries.ts';
-import type * as ordering from '../protocols/coordination/client/ordering.ts';
 import type * as atoms from '../protocols/coordination/primitives/atoms/atoms.ts';
 import type * as barrier from '../protocols/coordination/primitives/barrier/barrier.ts';
 import type * as grants from '../protocols/coordination/primitives/grants/grants.ts';
 import type * as membership from '../protocols/membership/membership.ts';
 import type { Scope } from '../protocols/sharing/shared-entries.ts';
+import type * as ordering from '../protocols/store/options.ts';
 
 /** @deprecated Import it from `quorate/admin`. */
 export type Accusation = admin.Accusation;

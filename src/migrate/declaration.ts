@@ -8,8 +8,6 @@
 
 import type { NodeId } from '../base/identity/node-id.ts';
 import { pause } from '../base/runtime/clock.ts';
-import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
-import { clientFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
 import { declareMachines } from '../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import {
   maxMachines,
@@ -18,6 +16,8 @@ import {
   withoutAbsentName,
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { clientFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
+import type { Store } from '../protocols/store/store.ts';
 import {
   declaredFormats,
   formatMachine,
@@ -50,7 +50,7 @@ export function declaredFormat(machines: StateMachinesReducer, validators: reado
 }
 
 export interface Declaration {
-  readonly tools: Pick<CoordinationTools, 'client' | 'clock'>;
+  readonly store: Pick<Store, 'client' | 'clock'>;
   /** The application's state machines. */
   readonly machines: readonly AnyStateMachine[];
   readonly isConnected: (validator: NodeId) => boolean;
@@ -58,18 +58,18 @@ export interface Declaration {
 }
 
 /** Declares this validator's formats and machines. Rejects like `declareMachines`. */
-export async function declareFormats({ tools, machines, isConnected, signal }: Declaration): Promise<void> {
-  const { client, clock } = tools;
+export async function declareFormats({ store, machines, isConnected, signal }: Declaration): Promise<void> {
+  const { client, clock } = store;
   const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
   const all = withFormatMachine(machines);
   // Before format 7 the formats have no slots of their own. A machine that is left out stays active, if it is.
-  await declareMachines(tools, all.slice(0, maxMachines), signal);
+  await declareMachines(store, all.slice(0, maxMachines), signal);
   const began = clock.now();
   while (!(await client.retry((within) => client.hasFormat(clientFormat, within), persistence))) {
     if (clock.now() - began >= absentMs) {
       const behind = (await client.retry((within) => validatorsBehind(client, within), persistence)) ?? [];
       if (!behind.some(isConnected) || clock.now() - began >= connectedMs) {
-        await declareMachines(tools, [...withoutAbsent, ...all].slice(0, maxMachines), signal);
+        await declareMachines(store, [...withoutAbsent, ...all].slice(0, maxMachines), signal);
         break;
       }
     }
@@ -78,5 +78,5 @@ export async function declareFormats({ tools, machines, isConnected, signal }: D
   if (withoutAbsent.length + all.length <= maxMachines) return;
   const read = async (over: AbortSignal) => (await client.hasFormat(clientFormat, { signal: over })) || undefined;
   await client.until({ topic: topicOf(formatMachine.name), read, signal });
-  await declareMachines(tools, all, signal);
+  await declareMachines(store, all, signal);
 }

@@ -5,14 +5,14 @@
 import * as v from 'valibot';
 import { encodePayload } from '../base/encoding/payload.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { parseReply } from '../protocols/coordination/client/answers.ts';
-import type { CommandClient } from '../protocols/coordination/client/client.ts';
-import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
-import { newestFormat, rowsFormat } from '../protocols/coordination/machine/formats.ts';
-import { knownNode } from '../protocols/coordination/machine/shapes.ts';
 import { asStateMachine, defineStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
 import { formatMachineName, withoutAbsentName } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { parseReply } from '../protocols/store/client/answers.ts';
+import type { CommandClient } from '../protocols/store/client/client.ts';
+import { newestFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
+import { knownNode } from '../protocols/store/machine/shapes.ts';
+import type { OrderingOptions } from '../protocols/store/options.ts';
 
 const machineFor = (version: number, name = formatMachineName): AnyStateMachine =>
   asStateMachine(

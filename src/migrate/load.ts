@@ -13,7 +13,7 @@ import {
   type MachineStorage,
   type Reducers,
   RulesNotLoadedError,
-} from '../protocols/coordination/machine/machine.ts';
+} from '../protocols/store/machine/machine.ts';
 import { ifThere, unusable } from '../storage/whole-file.ts';
 import type { MachineParts } from './format-1/machine.ts';
 import { UpgradingMachine } from './machine.ts';

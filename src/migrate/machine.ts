@@ -5,8 +5,6 @@
 
 import { createReducers } from '../agents/reducers.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { clientFormat, newestFormat } from '../protocols/coordination/machine/formats.ts';
-import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import {
   formatMachineName,
@@ -15,6 +13,8 @@ import {
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Members } from '../protocols/membership/membership.ts';
 import type { CommandContext } from '../protocols/pbft/application.ts';
+import { clientFormat, newestFormat } from '../protocols/store/machine/formats.ts';
+import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/store/machine/machine.ts';
 import type { RowTree } from '../storage/tree/row-tree.ts';
 import { declaredFormat } from './declaration.ts';
 import { converters, inFormat } from './reducers.ts';

@@ -2,12 +2,12 @@
 
 import * as v from 'valibot';
 import type { Value } from '../base/value.ts';
-import { isOnRows, type Reducers, RulesNotLoadedError } from '../protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../protocols/coordination/machine/row-reducer.ts';
 import { CounterReducer, SequenceReducer } from '../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { BarrierReducer } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import { StateMachinesReducer } from '../protocols/coordination/primitives/state-machines/reducer.ts';
+import { isOnRows, type Reducers, RulesNotLoadedError } from '../protocols/store/machine/machine.ts';
+import type { AnyReducer } from '../protocols/store/machine/reducer.ts';
+import type { Converter } from '../protocols/store/machine/row-reducer.ts';
 import type * as Format5 from './format-5/reducers.ts';
 import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';

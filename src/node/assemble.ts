@@ -5,19 +5,11 @@
 
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
 import { OrderedDocuments } from '../agents/documents/archive.ts';
-import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
-import { OrphanedOutboxes } from '../agents/outbox/orphaned-outboxes.ts';
-import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
-import { ScheduleDriver } from '../agents/schedules/driver.ts';
-import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
-import { confirmAlarm } from '../agents/schedules/ringing.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
-import { MeshStreams } from '../agents/streams/mesh-streams.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
-import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
 import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -26,7 +18,6 @@ import { warnOnce } from '../base/reporting/warn-once.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
 import type { StoreName } from '../crdt/feeds/feeds.ts';
-import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
 import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
 import { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
 import type { Member as DocumentsMember, DocumentsParts } from '../protocols/documents/parts.ts';
@@ -37,13 +28,22 @@ import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import type { Store } from '../protocols/store/store.ts';
+import { MeshOutbox, type OutboxParts } from '../work/outbox/mesh-outbox.ts';
+import { OrphanedOutboxes } from '../work/outbox/orphaned-outboxes.ts';
+import { SharedReceipts } from '../work/outbox/shared-receipts.ts';
+import { ScheduleDriver } from '../work/schedules/driver.ts';
+import { MeshSchedules } from '../work/schedules/mesh-schedules.ts';
+import { confirmAlarm } from '../work/schedules/ringing.ts';
+import { MeshStreams } from '../work/streams/mesh-streams.ts';
+import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
-import type { Locate } from './wiring/coordination-tools.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
+import type { Locate } from './wiring/store.ts';
 import { variablesOver } from './wiring/variables.ts';
 import { noAgents } from './wiring/zone-only.ts';
 
@@ -91,7 +91,7 @@ export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variab
 }
 
 export interface PlatformCoordination extends CoordinationParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly registryNames: ExclusiveNames;
   readonly stepDown?: MeshParts<unknown>['stepDown'];
   /** Calls the listener when this node may have become a validator of the mesh, or ceased to be one. */
@@ -141,7 +141,7 @@ export async function assemble<Custom>(
   const settled: typeof platform.settled = (how) =>
     // A disk that ends with its container keeps only what the validator can still archive.
     options.archive?.takeOver === true
-      ? platform.settled(how).then(() => coordination.tools.client.assertRunning())
+      ? platform.settled(how).then(() => coordination.store.client.assertRunning())
       : platform.settled(how);
   const receipts = new SharedReceipts({
     entries: stores.entries,
@@ -158,7 +158,7 @@ export async function assemble<Custom>(
   const archive = new OrderedDocuments({
     clock: of('documents').clock,
     entries: stores.entries,
-    client: () => coordination.tools.client,
+    client: () => coordination.store.client,
     status: () => coordination.coordination.status(),
   });
   // Stopped after messaging, because running calls may still edit documents.
@@ -178,7 +178,7 @@ export async function assemble<Custom>(
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination((agent) => agents.lookup(agent));
   lifecycle.add('coordination', () => coordination.stop());
-  messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.tools.client, from);
+  messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
   await documents.start();
   await platform.join();
   archive.onJoined();
@@ -202,14 +202,14 @@ export async function assemble<Custom>(
     messaging,
     variables: variables.variables,
     quotas: coordination.quotas,
-    onCoordinationLatency: (listener) => coordination.tools.client.onLatency(listener),
+    onCoordinationLatency: (listener) => coordination.store.client.onLatency(listener),
     replicationLag,
   });
   lifecycle.add('infrastructure', () => infrastructure.stop());
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
-  const workflows = new MeshWorkflows(coordination.tools, (text) => of('coordination').options.logger.warn(text));
+  const workflows = new MeshWorkflows(coordination.store, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);
   const supervised =
     options.replicate === 'zone'
@@ -219,7 +219,7 @@ export async function assemble<Custom>(
           messaging,
           membership,
           infrastructure,
-          alarms: new MeshAlarms(coordination.tools, (agent) => messaging.dispatcher.has(agent), warn),
+          alarms: new MeshAlarms(coordination.store, (agent) => messaging.dispatcher.has(agent), warn),
           streams,
           documents: archive.resources,
           workflows,
@@ -229,9 +229,9 @@ export async function assemble<Custom>(
           former: () => platform.former,
           resumption: platform.resumption ?? noResumption,
           ...platform.states,
-          client: coordination.tools.client,
-          records: new AgentRecords(coordination.tools),
-          suspects: coordination.tools.suspects,
+          client: coordination.store.client,
+          records: new AgentRecords(coordination.store),
+          suspects: coordination.store.suspects,
           status: () => coordination.coordination.status(),
         });
   if (options.replicate === 'zone') {
@@ -244,7 +244,7 @@ export async function assemble<Custom>(
   }
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,
-    tools: coordination.tools,
+    store: coordination.store,
     registry: agents,
     messaging,
     maxMessageBytes: messaging.limits.maxMessageBytes,
@@ -267,7 +267,7 @@ export async function assemble<Custom>(
   if (options.mode === 'hybrid') {
     const left = new OrphanedOutboxes({
       coordination: coordination.coordination,
-      tools: coordination.tools,
+      store: coordination.store,
       entries: stores.entries,
       make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [] }),
     });
@@ -300,7 +300,7 @@ export async function assemble<Custom>(
     alarmsFailing: () => scheduleDriver.failingAlarms,
     agentsHeld: () => platform.resumption?.warning,
     workflows,
-    schedules: new MeshSchedules(coordination.tools, warn),
+    schedules: new MeshSchedules(coordination.store, warn),
     streams,
     outbox,
     documents,
@@ -325,22 +325,22 @@ function documentsOver<Custom>(
 
 function streamsOver<Custom>(
   { options, lifecycle }: Assembly<Custom>,
-  { tools, coordination }: PlatformCoordination,
+  { store, coordination }: PlatformCoordination,
 ): MeshStreams {
   // A single process commits at once, so items can share a command only by waiting for the end of the turn.
   const defer = (run: () => void): void => void (options.mode === 'local' ? setImmediate(run) : queueMicrotask(run));
-  const streams = new MeshStreams({ tools, coordination, defer });
+  const streams = new MeshStreams({ store, coordination, defer });
   lifecycle.add('streams', () => streams.stop());
   return streams;
 }
 
 function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
-  { tools, coordination, onRoleChange }: PlatformCoordination,
+  { store, coordination, onRoleChange }: PlatformCoordination,
   messaging: LocalMessaging,
 ): ScheduleDriver {
   const status = () => coordination.status();
-  const driver = new ScheduleDriver({ tools, coordination, messaging, status, logger: options.logger });
+  const driver = new ScheduleDriver({ store, coordination, messaging, status, logger: options.logger });
   lifecycle.add('schedules', () => driver.stop());
   onRoleChange?.(() => driver.update());
   driver.update();

@@ -1,10 +1,10 @@
 import type { OpenStates } from '../agents/states/own-store.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { Network } from '../p2p/network.ts';
-import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../protocols/coordination/archive/archive.ts';
-import type { Room } from '../protocols/coordination/storage/quota-declaration.ts';
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
+import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../protocols/store/archive/archive.ts';
+import type { Room } from '../protocols/store/quota/quota-declaration.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
 import type { OpenDocuments } from '../storage/document-records.ts';
 import type { AdmissionFile } from './admission/record.ts';

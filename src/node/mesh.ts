@@ -1,10 +1,6 @@
 /** `createMesh`, and what it returns. It exposes only the interfaces defined in `protocols/` and `agents/`. */
 
 import type { Agents } from '../agents/agents.ts';
-import type { Outbox } from '../agents/outbox/outbox.ts';
-import type { Schedules } from '../agents/schedules/schedules.ts';
-import type { Streams } from '../agents/streams/streams.ts';
-import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Access } from '../base/access/access.ts';
 import { currentCommit } from '../base/commit.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
@@ -26,6 +22,10 @@ import type { Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
+import type { Outbox } from '../work/outbox/outbox.ts';
+import type { Schedules } from '../work/schedules/schedules.ts';
+import type { Streams } from '../work/streams/streams.ts';
+import type { Workflows } from '../work/workflows/workflows.ts';
 import { assemble } from './assemble.ts';
 import type { MeshStatus } from './health/status.ts';
 import { localPlatform } from './modes/local.ts';

@@ -1,10 +1,6 @@
 /** The implementation of `Mesh`. It builds the parts for its mode in order, and stops them in reverse order. */
 
 import type { Agents } from '../agents/agents.ts';
-import type { Outbox } from '../agents/outbox/outbox.ts';
-import type { Schedules } from '../agents/schedules/schedules.ts';
-import type { Streams } from '../agents/streams/streams.ts';
-import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Access } from '../base/access/access.ts';
 import { reportUnless } from '../base/catching.ts';
 import { QuorateError, stopped } from '../base/errors.ts';
@@ -19,7 +15,6 @@ import type { AgentId, Value } from '../base/value.ts';
 import { version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
-import { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
@@ -35,7 +30,12 @@ import type { AgentLimits } from '../protocols/messaging/limits.ts';
 import type { Answers, CastResult } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
+import { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
+import type { Outbox } from '../work/outbox/outbox.ts';
+import type { Schedules } from '../work/schedules/schedules.ts';
+import type { Streams } from '../work/streams/streams.ts';
+import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
 import type { MeshStatus } from './health/status.ts';
 import type { ResolvedOptions } from './options.ts';

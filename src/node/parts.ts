@@ -1,12 +1,7 @@
 /** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
 
 import type { Agents, FailedAgent, StuckAgents } from '../agents/agents.ts';
-import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
-import type { FailingCalls } from '../agents/schedules/calls.ts';
-import type { Schedules } from '../agents/schedules/schedules.ts';
-import type { Streams } from '../agents/streams/streams.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
-import type { Workflows } from '../agents/workflows/workflows.ts';
 import type { Access } from '../base/access/access.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -19,7 +14,6 @@ import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
-import type { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { DocumentProblems, Documents } from '../protocols/documents/documents.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
@@ -29,8 +23,14 @@ import type { Member, MemberState, Membership } from '../protocols/membership/me
 import type { MessagingLimits } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
+import type { Suspects } from '../protocols/store/client/suspects.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
+import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
+import type { FailingCalls } from '../work/schedules/calls.ts';
+import type { Schedules } from '../work/schedules/schedules.ts';
+import type { Streams } from '../work/streams/streams.ts';
+import type { Workflows } from '../work/workflows/workflows.ts';
 import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { NodeTelemetry } from './telemetry/figures.ts';

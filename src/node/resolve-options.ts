@@ -8,7 +8,7 @@ import { current } from '../base/deprecated.ts';
 import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
-import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machine/quota.ts';
+import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
 import { resolveArchive, storageProblems } from './storage-options.ts';

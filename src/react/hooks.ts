@@ -1,10 +1,10 @@
 /** An agent, a stream and a run, as the state of a component. */
 import { useEffect, useMemo, useState } from 'react';
 import type { AnyApi } from '../agents/agents.ts';
-import type { WorkflowStatus, WorkflowWait } from '../agents/workflows/workflows.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Client, ClientAgent, ClientRun, Published } from '../client/client.ts';
+import type { WorkflowStatus, WorkflowWait } from '../work/workflows/workflows.ts';
 import { useOpen } from './provider.ts';
 import { retrying } from './retrying.ts';
 

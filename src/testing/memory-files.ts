@@ -1,6 +1,6 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
-import type { GroupDefinition } from '../protocols/coordination/group/definition.ts';
-import type { StoreFiles, StoreName } from '../protocols/coordination/group/state/stores.ts';
+import type { GroupDefinition } from '../protocols/store/group/definition.ts';
+import type { StoreFiles, StoreName } from '../protocols/store/group/state/stores.ts';
 import { type ChunkStore, MemoryChunkStore } from '../storage/chunk-store.ts';
 import type { LogFile, LogFiles } from '../storage/log-files.ts';
 

@@ -6,7 +6,6 @@
  */
 
 import { setTimeout as realPause } from 'node:timers/promises';
-import { loadCron } from '../agents/schedules/calendar.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -22,12 +21,13 @@ import { ClusterPlatform } from '../node/modes/cluster.ts';
 import type { ResolvedOptions } from '../node/options.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
-import type { GroupDefinition } from '../protocols/coordination/group/definition.ts';
 import { loadProvider } from '../protocols/documents/mesh-documents.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
+import type { GroupDefinition } from '../protocols/store/group/definition.ts';
 import { MemoryChunkStore } from '../storage/chunk-store.ts';
+import { loadCron } from '../work/schedules/calendar.ts';
 import { MemoryFiles, MemoryStores } from './memory-files.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 

@@ -11,17 +11,17 @@ import { createIdentity, type Identity } from '../../src/base/identity/identity.
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import type { Value } from '../../src/base/value.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
-import { defineGroup, type GroupDefinition } from '../../src/protocols/coordination/group/definition.ts';
+import { decodeMessage, encodeMessage, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
+import { bodyBytes, type Message, type Operation, type Request } from '../../src/protocols/pbft/messages.ts';
+import { type CommandResult, decodeOutcome } from '../../src/protocols/pbft/outcome.ts';
+import { defineGroup, type GroupDefinition } from '../../src/protocols/store/group/definition.ts';
 import {
   decodeGroupFrame,
   encodeGroupFrame,
   type GroupFrame,
   groupProtocol,
-} from '../../src/protocols/coordination/group/frames.ts';
-import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
-import { decodeMessage, encodeMessage, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
-import { bodyBytes, type Message, type Operation, type Request } from '../../src/protocols/pbft/messages.ts';
-import { type CommandResult, decodeOutcome } from '../../src/protocols/pbft/outcome.ts';
+} from '../../src/protocols/store/group/frames.ts';
+import { pbftProtocol } from '../../src/protocols/store/group/traffic.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { HonestMesh, type HonestNode } from './honest-mesh.ts';

@@ -2,10 +2,10 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { encodePayload } from '../../src/base/encoding/payload.ts';
 import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
-import { encodeGroupFrame, groupProtocol, maxGroupFrameBytes } from '../../src/protocols/coordination/group/frames.ts';
-import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { encodeMessage } from '../../src/protocols/pbft/encoding.ts';
+import { encodeGroupFrame, groupProtocol, maxGroupFrameBytes } from '../../src/protocols/store/group/frames.ts';
+import { pbftProtocol } from '../../src/protocols/store/group/traffic.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';
 import { framed } from './raw-stream.ts';

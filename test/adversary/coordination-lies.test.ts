@@ -3,10 +3,6 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
-import { statementBytes } from '../../src/protocols/coordination/certificates/certificate.ts';
-import { verifyCertificate } from '../../src/protocols/coordination/certificates/verify.ts';
-import { defineGroup, encodeDefinition, idOf } from '../../src/protocols/coordination/group/definition.ts';
-import type { GroupFrame } from '../../src/protocols/coordination/group/frames.ts';
 import { encodeMessage } from '../../src/protocols/pbft/encoding.ts';
 import {
   type CheckpointProof,
@@ -15,6 +11,10 @@ import {
   proposalBytes,
 } from '../../src/protocols/pbft/messages.ts';
 import { encodeOutcome } from '../../src/protocols/pbft/outcome.ts';
+import { statementBytes } from '../../src/protocols/store/certificates/certificate.ts';
+import { verifyCertificate } from '../../src/protocols/store/certificates/verify.ts';
+import { defineGroup, encodeDefinition, idOf } from '../../src/protocols/store/group/definition.ts';
+import type { GroupFrame } from '../../src/protocols/store/group/frames.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';
 

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { encodePayload } from '../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import { orderedRead } from '../../src/protocols/coordination/machine/machine.ts';
+import { orderedRead } from '../../src/protocols/store/machine/machine.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';
 

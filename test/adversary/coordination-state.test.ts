@@ -5,7 +5,7 @@ import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
 import { createMachine } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
-import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
+import { coordinationParameters } from '../../src/protocols/store/machine/limits.ts';
 
 await loadMigrations();
 

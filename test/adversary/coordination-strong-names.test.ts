@@ -4,13 +4,10 @@ import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../src/base/encoding/payload.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import type { Value } from '../../src/base/value.ts';
-import { statementBytes } from '../../src/protocols/coordination/certificates/certificate.ts';
-import {
-  decodeCertificate,
-  encodeCertificate,
-} from '../../src/protocols/coordination/certificates/certificate-codec.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { encodeZoneFrame, type ZoneFrame } from '../../src/protocols/coordination/primitives/barrier/zone-frames.ts';
+import { statementBytes } from '../../src/protocols/store/certificates/certificate.ts';
+import { decodeCertificate, encodeCertificate } from '../../src/protocols/store/certificates/certificate-codec.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { registryEntry } from './claims.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';

@@ -5,8 +5,6 @@ import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import { encodeHelloFrame, helloProtocol } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol } from '../../src/p2p/detector/frames.ts';
 import { maxHeaderBytes, writeHeader } from '../../src/p2p/libp2p/frames.ts';
-import { groupProtocol } from '../../src/protocols/coordination/group/frames.ts';
-import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import {
   bulkProtocol,
@@ -17,6 +15,8 @@ import {
   streamProtocol,
 } from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
+import { groupProtocol } from '../../src/protocols/store/group/frames.ts';
+import { pbftProtocol } from '../../src/protocols/store/group/traffic.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { gossipProtocols, graftRpc, ihaveRpc, iwantRpc, publishRpc } from './gossip-wire.ts';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { formats, oldestNode, tooOld, version } from '../../src/base/version.ts';
 import { wireVersions } from '../../src/p2p/admission/handshake.ts';
-import { newestFormat } from '../../src/protocols/coordination/machine/formats.ts';
+import { newestFormat } from '../../src/protocols/store/machine/formats.ts';
 
 it('the package says of itself what its manifest says', () => {
   expect({ version, node: `^${oldestNode} || >=23.4.0` }).toEqual({

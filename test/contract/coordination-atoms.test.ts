@@ -6,7 +6,7 @@ import { CounterReducer, SequenceReducer } from '../../src/protocols/coordinatio
 import { atomsOver } from '../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { NameClaims } from '../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../src/protocols/coordination/primitives/names/reducer.ts';
-import { localNode, SharedOrder } from '../protocols/coordination/local-tools.ts';
+import { localNode, SharedOrder } from '../protocols/store/local-store.ts';
 
 const atomReducers = () => [new SequenceReducer(), new CounterReducer(), new MapReducer()];
 const nothing = async (): Promise<void> => undefined;
@@ -14,14 +14,14 @@ const nothing = async (): Promise<void> => undefined;
 describe('in one process', () => {
   atomsConformance({
     test,
-    create: async () => ({ nodes: [atomsOver(localNode(atomReducers()).tools)], stop: nothing }),
+    create: async () => ({ nodes: [atomsOver(localNode(atomReducers()).store)], stop: nothing }),
   });
   namesConformance({
     test,
     create: async () => {
-      const { tools } = localNode([new NamesReducer()]);
-      const names = new NameClaims(tools);
-      return { nodes: [{ names, id: tools.self }], stop: () => names.stop() };
+      const { store } = localNode([new NamesReducer()]);
+      const names = new NameClaims(store);
+      return { nodes: [{ names, id: store.self }], stop: () => names.stop() };
     },
   });
 });
@@ -39,8 +39,8 @@ describe('for several nodes that share an order', () => {
     create: async () => {
       const shared = new SharedOrder([new NamesReducer()]);
       const node = () => {
-        const tools = shared.node();
-        return { names: new NameClaims(tools), id: tools.self };
+        const store = shared.node();
+        return { names: new NameClaims(store), id: store.self };
       };
       const nodes = [node(), node()] as const;
       return { nodes, stop: async () => void (await Promise.all(nodes.map(({ names }) => names.stop()))) };

@@ -2,11 +2,11 @@ import { describe, test } from 'vitest';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import { realClock } from '../../src/base/runtime/clock.ts';
 import { proposalConformance } from '../../src/conformance/coordination-proposals.ts';
-import { LocalOrdering } from '../../src/protocols/coordination/client/local-ordering.ts';
-import { CoordinationMachine } from '../../src/protocols/coordination/machine/machine.ts';
 import { OrderedProposals } from '../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
 import { ProposalsReducer } from '../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { rethrow, toolsOver } from '../protocols/coordination/local-tools.ts';
+import { LocalOrdering } from '../../src/protocols/store/client/local-ordering.ts';
+import { CoordinationMachine } from '../../src/protocols/store/machine/machine.ts';
+import { rethrow, toolsOver } from '../protocols/store/local-store.ts';
 
 describe('proposals in one process', () => {
   proposalConformance({
@@ -17,9 +17,9 @@ describe('proposals in one process', () => {
       const machine = new CoordinationMachine([new ProposalsReducer()]);
       const ordering = new LocalOrdering({ identity, machine, clock: realClock, onListenerError: rethrow });
       const known = new Set<string>();
-      const tools = toolsOver(ordering, identity, realClock);
+      const store = toolsOver(ordering, identity, realClock);
       const proposals = new OrderedProposals({
-        ...tools,
+        ...store,
         locate: (agent) => (known.has(agent) ? { node: id, zone: 'test' } : undefined),
       });
       return {

@@ -13,13 +13,6 @@ import { encodeHelloFrame } from '../../src/p2p/admission/handshake.ts';
 import { encodeControlFrame, targetKey } from '../../src/p2p/detector/frames.ts';
 import { Rings } from '../../src/p2p/detector/rings.ts';
 import { writeHeader } from '../../src/p2p/libp2p/frames.ts';
-import { statementBytes } from '../../src/protocols/coordination/certificates/certificate.ts';
-import {
-  defineGroup,
-  encodeDefinition,
-  type GroupDefinition,
-} from '../../src/protocols/coordination/group/definition.ts';
-import { encodeGroupFrame } from '../../src/protocols/coordination/group/frames.ts';
 import { arrivalBytes } from '../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { DDSketch } from '../../src/protocols/infrastructure/monitor/ddsketch.ts';
 import { encodeSketch } from '../../src/protocols/infrastructure/monitor/sketch-bytes.ts';
@@ -43,6 +36,9 @@ import {
 } from '../../src/protocols/pbft/messages.ts';
 import { encodeOutcome } from '../../src/protocols/pbft/outcome.ts';
 import { encodeSync } from '../../src/protocols/replication/sync-wire.ts';
+import { statementBytes } from '../../src/protocols/store/certificates/certificate.ts';
+import { defineGroup, encodeDefinition, type GroupDefinition } from '../../src/protocols/store/group/definition.ts';
+import { encodeGroupFrame } from '../../src/protocols/store/group/frames.ts';
 
 type Part = readonly [bytes: number, meaning: string];
 

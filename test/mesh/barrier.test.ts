@@ -5,9 +5,9 @@ import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { NetworkZoneLink } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { OrderedBarriers } from '../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { SharedOrder } from '../protocols/coordination/local-tools.ts';
 import { identityOf, verify } from '../protocols/coordination/primitives/barrier/table.ts';
 import { check } from '../protocols/coordination/primitives/barrier/zones.ts';
+import { SharedOrder } from '../protocols/store/local-store.ts';
 import { pollUntil } from './poll.ts';
 
 const networks: Libp2pNetwork[] = [];

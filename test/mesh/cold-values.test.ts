@@ -3,8 +3,8 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { backupDataDir, checkStoredFiles } from '../../src/admin.ts';
-import { FakeArchive } from '../protocols/coordination/values/fake-archive.ts';
-import { noise, same } from '../protocols/coordination/values/samples.ts';
+import { FakeArchive } from '../protocols/store/values/fake-archive.ts';
+import { noise, same } from '../protocols/store/values/samples.ts';
 import { directory, node } from './mesh-nodes.ts';
 
 test('the file shrinks, and a backup and the check of the files count what is only in the archive', async () => {

@@ -4,7 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { checkStoredFiles } from '../../src/admin.ts';
-import { noise, same } from '../protocols/coordination/values/samples.ts';
+import { noise, same } from '../protocols/store/values/samples.ts';
 import { directory, node } from './mesh-nodes.ts';
 
 const [first, second] = [noise(100_000, 1), noise(100_000, 2)];

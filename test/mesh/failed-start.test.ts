@@ -5,10 +5,10 @@ import type { Mesh } from '../../src/node/mesh.ts';
 import { createMesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
-import { GroupOrdering } from '../../src/protocols/coordination/group/group-ordering.ts';
 import { CapacityMeter } from '../../src/protocols/membership/capacity-meter.ts';
 import { MeshMembership } from '../../src/protocols/membership/mesh-membership.ts';
 import { Replication } from '../../src/protocols/replication/replication.ts';
+import { GroupOrdering } from '../../src/protocols/store/group/group-ordering.ts';
 import { directory, node, quiet, socketOf } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 

@@ -7,10 +7,10 @@ import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
-import { defineGroup } from '../../src/protocols/coordination/group/definition.ts';
-import { continueGroup } from '../../src/protocols/coordination/group/recovery.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import type { Member } from '../../src/protocols/membership/membership.ts';
+import { defineGroup } from '../../src/protocols/store/group/definition.ts';
+import { continueGroup } from '../../src/protocols/store/group/recovery.ts';
 import { simulateMesh } from '../../src/testing.ts';
 
 await loadMigrations();

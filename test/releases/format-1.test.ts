@@ -13,7 +13,7 @@ import { fromFormat1 } from '../../src/migrate/format-1/state.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 import { digestOf } from '../../src/protocols/variables/definition.ts';
 import type { Facts } from '../../src/protocols/variables/kinds/kind.ts';
-import { Known, Replica, type Step, steps } from '../protocols/coordination/machine/everything.ts';
+import { Known, Replica, type Step, steps } from '../protocols/store/machine/everything.ts';
 import { anyValue } from '../values.ts';
 import { releasedPackage } from './releases.ts';
 

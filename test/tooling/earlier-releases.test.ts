@@ -16,8 +16,8 @@ const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
 
 /** The files below src that may know, and what they know. */
 const allowed = {
+  'agents/documents/store.ts': 'rows that only format 7 writes',
   'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds',
-  'agents/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',
   'control/directory.ts': 'where earlier commands look for the socket',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
   'integrations/langgraph/answers.ts': 'stored copies of inputs',
@@ -25,10 +25,12 @@ const allowed = {
   'integrations/repo/hook-script.ts': 'installed hooks without a mode',
   'integrations/sessions/checkout.ts': 'stored names of files',
   'node/site/site-home.ts': 'folders whose names are escaped today',
-  'protocols/coordination/client/client.ts': 'hasFormat',
-  'protocols/coordination/client/format-gate.ts': 'the gate for data',
-  'protocols/coordination/machine/formats.ts': 'what format 7 adds to rows',
+  'protocols/store/client/client.ts': 'hasFormat',
+  'protocols/store/client/format-gate.ts': 'the gate for data',
+  'protocols/store/machine/formats.ts': 'what format 7 adds to rows',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
+  'storage/document-records.ts': 'stored copies that name no owner',
+  'work/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',
 };
 
 const knows = (text: string): boolean => signs.some(([pattern]) => pattern.test(text));
@@ -41,6 +43,8 @@ test('at most 15 other source files know of an earlier release or format', () =>
   const src = join(import.meta.dirname, '../../src');
   const files = globSync('**/*.{ts,tsx}', { cwd: src }).map((file) => file.replaceAll('\\', '/'));
   const others = files.filter((file) => !/^(browser\/)?(migrate|deprecated)\//.test(file));
-  expect(others.filter((file) => knows(readFileSync(join(src, file), 'utf8'))).sort()).toEqual(Object.keys(allowed));
+  expect(others.filter((file) => knows(readFileSync(join(src, file), 'utf8'))).sort()).toEqual(
+    Object.keys(allowed).sort(),
+  );
   expect(Object.keys(allowed).length).toBeLessThanOrEqual(15);
 });

@@ -1,6 +1,6 @@
 /** Calls that an agent arranges for itself. They outlast its sleep and its process, and wake it. */
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import type { OneOf, ScheduleTiming } from '../schedules/schedules.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { OneOf, ScheduleTiming } from '../../work/schedules/schedules.ts';
 
 /** When an alarm rings: once with `delayMs` or `at`, and again and again with `everyMs` or `cron`. */
 export type AlarmTiming = OneOf<

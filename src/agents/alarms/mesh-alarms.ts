@@ -4,18 +4,16 @@ import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/argume
 import { QuorateError } from '../../base/errors.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../base/value.ts';
-import { parseReply } from '../../protocols/coordination/client/answers.ts';
-import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { maxAttempts } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import type { OwnedResources } from '../../work/owned-resources.ts';
+import { alarmsOf, alarmsUnder, maxAlarmName } from '../../work/schedules/alarm-names.ts';
+import { accepted, maxAlarmDelayMs, maxAttempts } from '../../work/schedules/commands.ts';
+import { leastAt, storedForm } from '../../work/schedules/definition.ts';
+import { MeshSchedules } from '../../work/schedules/mesh-schedules.ts';
+import type { ScheduleDefinition } from '../../work/schedules/schedules.ts';
 import type { RunContext } from '../agents.ts';
-import type { OwnedResources } from '../context.ts';
-import { alarmsOf, alarmsUnder, maxAlarmName } from '../schedules/alarm-names.ts';
-import { accepted, maxAlarmDelayMs } from '../schedules/commands.ts';
-import { leastAt, storedForm } from '../schedules/definition.ts';
-import { MeshSchedules } from '../schedules/mesh-schedules.ts';
-import type { ScheduleDefinition } from '../schedules/schedules.ts';
 import type { AgentAlarms, AlarmOptions, AlarmStatus } from './alarms.ts';
 
 type Owner = Pick<RunContext, 'id' | 'signal' | 'token'>;
@@ -38,16 +36,16 @@ const fields = v.object({
 const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
 
 export class MeshAlarms {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #schedules: MeshSchedules;
   readonly #warn: Warn;
   readonly #isCallable: (agent: AgentId) => boolean;
 
-  constructor(tools: CoordinationTools, isCallable: (agent: AgentId) => boolean, warn: Warn) {
+  constructor(store: Store, isCallable: (agent: AgentId) => boolean, warn: Warn) {
     this.#warn = warn;
     this.#isCallable = isCallable;
-    this.#tools = tools;
-    this.#schedules = new MeshSchedules(tools);
+    this.#store = store;
+    this.#schedules = new MeshSchedules(store);
   }
 
   of(owner: Owner): AgentAlarms {
@@ -84,7 +82,7 @@ export class MeshAlarms {
     } as ScheduleDefinition;
     // A factory that sets an alarm at each wake must not recall the very call that has woken it.
     const recalls = this.#isCallable(owner.id);
-    const stored = await storedForm(subject, definition, this.#tools.clock.wallNow(), { warn: this.#warn, lastThrow });
+    const stored = await storedForm(subject, definition, this.#store.clock.wallNow(), { warn: this.#warn, lastThrow });
     await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, recalls, options);
   }
 
@@ -106,7 +104,7 @@ export class MeshAlarms {
     const { id, signal, token } = owner;
     if (signal.aborted) throw hasEnded(id);
     const sent = { ...command, name: alarmsOf(id) + name, holder: token === undefined ? undefined : [id, token] };
-    const answer = await this.#tools.client.repeat({ ...sent, ...(recalls && { recalls }) }, options);
+    const answer = await this.#store.client.repeat({ ...sent, ...(recalls && { recalls }) }, options);
     if (!answer.ok && answer.code === 'GRANT_LOST') throw hasEnded(id);
     return accepted(answer);
   }

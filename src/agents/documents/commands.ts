@@ -1,6 +1,6 @@
 /** The requests to the validators about documents, and their answers. */
 import * as v from 'valibot';
-import { bytes, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
+import { bytes, name, storedValue, whole } from '../../protocols/store/declare.ts';
 
 /** Its events are the start of the names that a deletion may concern. */
 export const deletionsTopic = 'documents/deleted';

@@ -8,17 +8,17 @@
  */
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type {
   QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
+  RowReader,
   RowReducer,
-} from '../../protocols/coordination/machine/row-reducer.ts';
-import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+} from '../../protocols/store/declare.ts';
+import { type Answer, done } from '../../protocols/store/declare.ts';
+import { payerOf } from '../../work/streams/store.ts';
 import { deletionMs, exists, pageOfSaves, type StoredSave, savesOf } from '../states/saves.ts';
-import { payerOf } from '../streams/store.ts';
 import {
   type CommandOf,
   type DocumentCommand,
@@ -154,7 +154,7 @@ function compact({ name, generation, after, update }: CommandOf<'compact'>, cont
   return done();
 }
 
-/** A document that was deleted, or that the validators kept in format 7, stays as it is. */
+/** A document that was deleted, or whose head lacks `mayBeExempt`, stays as it is. */
 function exempt({ names }: CommandOf<'exempt'>, { rows, client }: RowCommandContext): Answer {
   for (const name of names) {
     const head = rows.get(heads, [name]);

@@ -1,5 +1,5 @@
 /** The rows of documents, and what they say about a name. */
-import { type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
+import { type RowReader, table } from '../../protocols/store/declare.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
 import { exists, savesOf } from '../states/saves.ts';
 

@@ -5,19 +5,19 @@ import { OwnContext } from '../../base/runtime/own-context.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import type { Sent } from '../../protocols/coordination/client/client.ts';
-import type { Answer } from '../../protocols/coordination/machine/context.ts';
 import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import { durableCodeOf, findMethod } from '../../protocols/messaging/methods.ts';
 import { rejected, unknownOutcome } from '../../protocols/messaging/outcome.ts';
+import type { Answer } from '../../protocols/store/declare.ts';
+import type { Sent } from '../../protocols/store/store.ts';
+import type { Execution } from '../../work/workflows/execution.ts';
+import { notOwner } from '../../work/workflows/failures.ts';
+import { accepted } from '../../work/workflows/journal/refusals.ts';
+import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
+import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
 import type { KindConfig } from '../kind-options.ts';
 import { type Commit, type Draft, drafts, type Memory } from '../memory.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
-import type { Execution } from '../workflows/execution.ts';
-import { notOwner } from '../workflows/failures.ts';
-import { accepted } from '../workflows/journal/refusals.ts';
-import type { Assignment, OwnedRuns } from '../workflows/owned-runs.ts';
-import type { WorkflowWorker } from '../workflows/workflow-worker.ts';
 import { withCheckedSteps } from './checked-steps.ts';
 import { isOptimistic } from './durable.ts';
 
@@ -100,7 +100,7 @@ export class AgentRunner {
     let answer: Answer;
     try {
       await memory.storeVersion();
-      answer = await worker.tools.client.repeat(command, resentUntil(signal));
+      answer = await worker.store.client.repeat(command, resentUntil(signal));
     } catch (error) {
       if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
       throw signal.aborted ? unknownOutcome(agent, 'agent-gone') : error;
@@ -121,7 +121,7 @@ export class AgentRunner {
   execute(assignment: Assignment): Execution | undefined {
     const { worker, owned, context, config, handler, memory, record } = this.#parts;
     if (this.#end !== undefined || assignment.agent?.[1] !== record.token || !record.isHeld) return undefined;
-    const { clock } = worker.tools;
+    const { clock } = worker.store;
     const method = assignment.workflow.slice(config.name.length + 1);
     const found = findMethod(handler, method);
     const code = durableCodeOf(found);
@@ -177,7 +177,7 @@ export class AgentRunner {
       if (this.#execution?.isOver !== false) return;
       await (mayPark && !this.isBusy ? this.#execution.park() : this.#execution.drain());
     };
-    await within(this.#parts.worker.tools.clock, withinMs, finish());
+    await within(this.#parts.worker.store.clock, withinMs, finish());
     this.#end ??= 'agent-gone';
     this.#execution?.stop(notOwner());
   }
@@ -188,7 +188,7 @@ export class AgentRunner {
     this.#end = 'agent-deleted';
     this.#execution?.stop(notOwner());
     await this.#inTurn(async () => {
-      accepted(await worker.tools.client.submit({ kind: 'journal.drop', agent: record.id }));
+      accepted(await worker.store.client.submit({ kind: 'journal.drop', agent: record.id }));
     });
   }
 }

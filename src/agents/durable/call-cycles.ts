@@ -12,18 +12,16 @@ import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
-import { parseReply } from '../../protocols/coordination/client/answers.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import { newId } from '../../protocols/coordination/client/tools.ts';
 import { currentCall } from '../../protocols/messaging/current-call.ts';
 import { isBindingKey } from '../../protocols/messaging/durable-calls.ts';
 import type { CallWatch, LocalMessaging } from '../../protocols/messaging/local.ts';
 import { durableCodeOf, findMethod } from '../../protocols/messaging/methods.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { isExpected, newId, parseReply } from '../../protocols/store/store.ts';
+import { runsAgentSchema } from '../../work/workflows/journal/commands.ts';
+import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
+import { inRun } from '../../work/workflows/tenure.ts';
 import { drafts } from '../memory.ts';
-import { runsAgentSchema } from '../workflows/journal/commands.ts';
-import type { MeshWorkflows } from '../workflows/mesh-workflows.ts';
-import { inRun } from '../workflows/tenure.ts';
 
 interface Parts {
   readonly registry: LocalRegistry;
@@ -91,10 +89,10 @@ export class CallCycles {
     const caller = currentCaller();
     if (caller === undefined || `${options?.method}`.endsWith(startSuffix)) return send(options);
     const { lane, isDurable, holds, run, isLink } = caller;
-    const { tools } = this.#parts.workflows.worker;
-    const { clock, self, onError } = tools;
+    const { store } = this.#parts.workflows.worker;
+    const { clock, self, onError } = store;
     const id = `${self} ${`${++this.#count}`.padStart(16)}`;
-    const { method = '', idempotencyKey: key = caller.offersKeys ? offeredKey(newId(tools)) : undefined } =
+    const { method = '', idempotencyKey: key = caller.offersKeys ? offeredKey(newId(store)) : undefined } =
       options ?? {};
     const edge = { id, agent, method, key, at: clock.wallNow(), isDurable };
     const open = this.#open.get(lane) ?? new Map<Edge, () => boolean>();
@@ -145,7 +143,7 @@ export class CallCycles {
   }
 
   async #laneHeldUpBy(id: string): Promise<string | undefined> {
-    const answer = await this.#parts.workflows.worker.tools.client.query({ kind: 'journal.agent', id });
+    const answer = await this.#parts.workflows.worker.store.client.query({ kind: 'journal.agent', id });
     const found = answer.ok ? parseReply(runsAgentSchema, answer.value) : undefined;
     return found?.holdsUp && found.agent !== undefined ? durableLane(found.agent) : undefined;
   }

@@ -6,9 +6,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../../base/catching.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { Flow, StepContext } from '../../work/workflows/calls.ts';
+import type { Execution } from '../../work/workflows/execution.ts';
 import type { Draft } from '../memory.ts';
-import type { Flow, StepContext } from '../workflows/calls.ts';
-import type { Execution } from '../workflows/execution.ts';
 
 export function withCheckedSteps(flow: Flow, draft: Draft, execution: Execution): Flow {
   const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);

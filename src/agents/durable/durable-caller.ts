@@ -7,16 +7,15 @@ import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
-import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
 import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { WorkflowRun, Workflows } from '../workflows/workflows.ts';
+import { newId, orderingArguments, orderingOptions, type Store } from '../../protocols/store/store.ts';
+import type { WorkflowRun, Workflows } from '../../work/workflows/workflows.ts';
 import type { DurableCalls } from './durable.ts';
 
 export interface CallerParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly workflows: Pick<Workflows, 'get'>;
   readonly messaging: Pick<LocalMessaging, 'watchCall'>;
   readonly agent: AgentId;
@@ -52,7 +51,7 @@ export function durableCalls(parts: CallerParts, method: string): DurableCalls<u
   return {
     attach,
     async start(message, options) {
-      const { idempotencyKey = newId(parts.tools) } = checkCall('start', startArguments, options);
+      const { idempotencyKey = newId(parts.store) } = checkCall('start', startArguments, options);
       const sent = { ...options, idempotencyKey, method: method + startSuffix };
       await callMaybeDurable(parts, message, sent);
       return attach(idempotencyKey);
@@ -62,7 +61,7 @@ export function durableCalls(parts: CallerParts, method: string): DurableCalls<u
 
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
 export function callMaybeDurable(parts: CallerParts, message: unknown, options: CallOptions): Promise<unknown> {
-  const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newId(parts.tools)) };
+  const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newId(parts.store)) };
   const { method = '' } = options;
   const sent = { ...options, ...offer };
   if (!method.endsWith(startSuffix)) return resent(parts, message, sent, [method + startSuffix]);
@@ -74,12 +73,12 @@ export function callMaybeDurable(parts: CallerParts, message: unknown, options: 
 
 /** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
 async function resent(parts: CallerParts, given: unknown, options: CallOptions, first: string[]): Promise<unknown> {
-  const { send, tools } = parts;
+  const { send, store } = parts;
   const message = copyPayload(given);
-  const beganAt = tools.clock.now();
-  const leftMs = (): number => beganAt + (options.timeoutMs ?? parts.defaultTimeoutMs()) - tools.clock.now();
+  const beganAt = store.clock.now();
+  const leftMs = (): number => beganAt + (options.timeoutMs ?? parts.defaultTimeoutMs()) - store.clock.now();
   const rest = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, leftMs()) });
-  for (let unknown: unknown; ; await pause(tools.clock, againMs)) {
+  for (let unknown: unknown; ; await pause(store.clock, againMs)) {
     try {
       if (unknown === undefined) return await send(message, options);
       for (const method of first) await send(message, { ...rest(), method });

@@ -5,17 +5,16 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
-import { encodeInput } from '../../protocols/coordination/client/arguments.ts';
-import { newId } from '../../protocols/coordination/client/tools.ts';
 import type { DurableCall, DurableRuns } from '../../protocols/messaging/durable-calls.ts';
 import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import { hasDurableMethods } from '../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../protocols/messaging/outcome.ts';
+import { encodeInput, newId } from '../../protocols/store/store.ts';
+import type { Execution } from '../../work/workflows/execution.ts';
+import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
+import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
 import type { KindConfig } from '../kind-options.ts';
 import type { Memory } from '../memory.ts';
-import type { Execution } from '../workflows/execution.ts';
-import type { MeshWorkflows } from '../workflows/mesh-workflows.ts';
-import type { Assignment, OwnedRuns } from '../workflows/owned-runs.ts';
 import { AgentRunner } from './agent-runner.ts';
 
 /** The periodic check of `OwnedRuns` brings the others again. */
@@ -75,7 +74,7 @@ export class DurableHost implements DurableRuns {
   async accept({ agent, method, key, message, trace, subject }: DurableCall): Promise<string> {
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
-    const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.tools));
+    const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.store));
     try {
       await runner.accept({ id, method, trace, subject, input: encodeInput('The message of a durable call', message) });
     } catch (error) {

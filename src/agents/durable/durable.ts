@@ -5,8 +5,8 @@ import { checkCall, invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { durableCode } from '../../base/forwarding.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
-import type { Flow } from '../workflows/calls.ts';
-import type { WorkflowOptions, WorkflowRun } from '../workflows/workflows.ts';
+import type { Flow } from '../../work/workflows/calls.ts';
+import type { WorkflowOptions, WorkflowRun } from '../../work/workflows/workflows.ts';
 
 export interface DurableMethod<Input, Result> {
   (message: Input): Promise<Result>;

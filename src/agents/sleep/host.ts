@@ -8,10 +8,9 @@ import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import { isSuspect, usualMaxLosses } from '../../protocols/coordination/client/suspects.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { isExpected, isSuspect, usualMaxLosses } from '../../protocols/store/store.ts';
 import type { FailedAgent } from '../agents.ts';
 import {
   AgentInstance,
@@ -35,7 +34,7 @@ export interface SleepingKind extends HostedKind {
   readonly idle: IdleWatch;
 }
 
-export interface HostParts extends InstanceParts, Pick<CoordinationTools, 'suspects'> {
+export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late'>;
   readonly records: Records;

@@ -8,9 +8,10 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { decodeStored, isReleased, parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
-import type { Answer } from '../../protocols/coordination/machine/context.ts';
+import type { Answer } from '../../protocols/store/declare.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { decodeStored, isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { orphanTopic } from '../../work/holds.ts';
 import {
   type ArchivedSave,
   type CommandOf,
@@ -18,7 +19,6 @@ import {
   listsSchema,
   maxRecordInputBytes,
   orphansSchema,
-  orphanTopic,
   recordSchema,
   recordsSchema,
   savesSchema,
@@ -53,14 +53,14 @@ export type HoldResult =
 
 export class AgentRecords implements Records {
   readonly orphanTopic: (kind: string) => string = orphanTopic;
-  readonly #tools: RecordTools;
+  readonly #store: RecordTools;
   #holder: RecordHolder | undefined;
   #turns = 0;
   #attempts = 0;
   #hasStopped = false;
 
-  constructor(tools: RecordTools) {
-    this.#tools = tools;
+  constructor(store: RecordTools) {
+    this.#store = store;
   }
 
   async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<TakeResult> {
@@ -93,13 +93,13 @@ export class AgentRecords implements Records {
     let record: FencedStore | undefined;
     const takeOnce = async (within: OrderingOptions): Promise<HoldResult> => {
       for (let other = this.#heldHere(wanted.id); other !== undefined && other !== record; ) {
-        if (other.releasing === undefined) return { outcome: 'held', node: this.#tools.self };
+        if (other.releasing === undefined) return { outcome: 'held', node: this.#store.self };
         await untilAborted(other.releasing, within.signal);
         other = this.#heldHere(wanted.id);
       }
       const holder = this.#open();
       if (record?.isHeld !== true)
-        record = new FencedStore(this.#tools, holder, {
+        record = new FencedStore(this.#store, holder, {
           id: wanted.id,
           kind: wanted.of,
           attempt: ++this.#attempts,
@@ -108,7 +108,7 @@ export class AgentRecords implements Records {
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
       const command = { kind: 'states.take', turn: holder.turn, attempt, ...wanted };
-      const answer = await this.#tools.client.submit(command, within).catch((error: unknown) => {
+      const answer = await this.#store.client.submit(command, within).catch((error: unknown) => {
         if (record !== undefined && isUnsent(error)) record.isDoubtful = isDoubtful;
         throw error;
       });
@@ -119,7 +119,7 @@ export class AgentRecords implements Records {
       if (record?.isDoubtful === true) void record.release({ isUnfinished: true });
       else record?.drop();
     };
-    return this.#tools.client.retry(takeOnce, options).then(
+    return this.#store.client.retry(takeOnce, options).then(
       (result) => {
         if (result.outcome !== 'taken') giveUp();
         return result;
@@ -132,13 +132,13 @@ export class AgentRecords implements Records {
   }
 
   async get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined> {
-    const answer = await this.#tools.client.query({ kind: 'states.record', id }, options);
+    const answer = await this.#store.client.query({ kind: 'states.record', id }, options);
     const record = parseReply(v.optional(recordSchema), unwrap(answer));
     return record && infoOf(record);
   }
 
   async contentOf(id: AgentId, withState: boolean, options?: OrderingOptions): Promise<RecordContent> {
-    const { client } = this.#tools;
+    const { client } = this.#store;
     const answer = await client.query({ kind: 'states.lists', id }, options);
     const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
     while (withState) {
@@ -155,7 +155,7 @@ export class AgentRecords implements Records {
     kind: string,
     { merge, signal }: TakeOptions,
   ): Promise<{ readonly version: string; load(): Promise<Value> }> {
-    const answer = await this.#tools.client.query({ kind: 'states.get', id }, { signal });
+    const answer = await this.#store.client.query({ kind: 'states.get', id }, { signal });
     const saves = parseReply(savesSchema, unwrap(answer)).filter((save) => save.kind === kind);
     return {
       version: saves.map(({ savedAt }) => savedAt).join(),
@@ -168,18 +168,18 @@ export class AgentRecords implements Records {
     { prefix = '', after, ...options }: RecordListOptions = {},
   ): AsyncGenerator<RecordInfo, void> {
     const query = { kind: 'states.records', of: kind, prefix, after };
-    for await (const { records } of this.#tools.client.pages(query, recordsSchema, ({ next }) => next, options)) {
+    for await (const { records } of this.#store.client.pages(query, recordsSchema, ({ next }) => next, options)) {
       yield* records.map(infoOf);
     }
   }
 
   async count(kind: string, options?: OrderingOptions): Promise<number> {
-    return parseReply(v.number(), unwrap(await this.#tools.client.query({ kind: 'states.count', of: kind }, options)));
+    return parseReply(v.number(), unwrap(await this.#store.client.query({ kind: 'states.count', of: kind }, options)));
   }
 
   async *orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void> {
     const query = { kind: 'states.orphans', of: kind };
-    for await (const { orphans } of this.#tools.client.pages(query, orphansSchema, ({ next }) => next, options)) {
+    for await (const { orphans } of this.#store.client.pages(query, orphansSchema, ({ next }) => next, options)) {
       for (const [id, losses] of orphans) yield { id, losses };
     }
   }
@@ -188,23 +188,23 @@ export class AgentRecords implements Records {
   async delete(id: AgentId, options?: OrderingOptions): Promise<boolean> {
     const before = this.#heldHere(id);
     const isTaken = (before?.token ?? 0) > 0;
-    const answer = await this.#tools.client.submit({ kind: 'states.delete', id }, options);
+    const answer = await this.#store.client.submit({ kind: 'states.delete', id }, options);
     const existed = parseReply(v.boolean(), unwrap(answer));
     if (isTaken) before?.lose('withdrawn');
     return existed;
   }
 
-  /** Keeps a record although its agent stores nothing. Validators in format 7 cannot do that. */
+  /** Keeps a record although its agent stores nothing. It does nothing unless the group has that feature. */
   async keep(id: AgentId, kind: string, options: OrderingOptions): Promise<void> {
     const command = { kind: 'states.keep', id, of: kind };
-    const answer = await this.#tools.client.repeat(command, options).catch(ignoring('WRONG_VERSION'));
+    const answer = await this.#store.client.repeat(command, options).catch(ignoring('WRONG_VERSION'));
     if (answer !== undefined) unwrap(answer);
   }
 
   async deleteAll(kind: string, { prefix = '', ...options }: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
     let [all, after]: [number, string | undefined] = [0, undefined];
     do {
-      const answer = await this.#tools.client.submit({ kind: 'states.clear', of: kind, prefix, after }, options);
+      const answer = await this.#store.client.submit({ kind: 'states.clear', of: kind, prefix, after }, options);
       const { deleted, next }: v.InferOutput<typeof clearedSchema> = parseReply(clearedSchema, unwrap(answer));
       all += deleted;
       after = next;
@@ -226,13 +226,13 @@ export class AgentRecords implements Records {
   #open(): RecordHolder {
     if (this.#hasStopped) throw stopped();
     if (this.#holder?.isOver !== false)
-      this.#holder = new RecordHolder(this.#tools, [this.#tools.epoch, ++this.#turns]);
+      this.#holder = new RecordHolder(this.#store, [this.#store.epoch, ++this.#turns]);
     return this.#holder;
   }
 
   /** Returns the state of the winning save, merged with the others. */
   async #stateOf(kind: string, saves: readonly ArchivedSave[], { merge, signal }: TakeOptions): Promise<Value> {
-    const { client, onError } = this.#tools;
+    const { client, onError } = this.#store;
     const [winner, ...losers] = inRank(saves);
     if (winner?.state === undefined) return undefined;
     let state = await client.loadValue<Value>(winner.state, { signal });

@@ -3,13 +3,10 @@
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
-import { bytesOf, knownNode, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
+import { bytesOf, knownNode, maxNameLength, name, storedValue, whole } from '../../protocols/store/declare.ts';
 import { filterBytes } from './id-filter.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
 
-/** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
-export const recordLeaseMs = 10_000;
 /** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
 export const maxRecordInputBytes = 16_384;
 
@@ -24,12 +21,8 @@ export const maxLists = 64; // An edit of all of them fits into one command.
  */
 export const maxListName = 64;
 
-/** Has an event when the kind has new orphans. */
-export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
 /** Tells the id of each agent `KIND/KEY` that has saved, or was deleted. */
 export const savedTopic = (kind: string): string => `states/saved/${kind}`;
-/** Tells a node the id and the token of each record that was deleted while it held it. */
-export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
 
 const save = v.strictObject({
   kind: name,
@@ -111,7 +104,6 @@ export const queries = v.variant('kind', [
 export type Command = v.InferOutput<typeof commands>;
 export type Query = v.InferOutput<typeof queries>;
 export type CommandOf<Verb extends string> = Extract<Command, { kind: `states.${Verb}` }>;
-export type IncarnationId = v.InferOutput<typeof turn>;
 
 export interface ArchivedSave extends SaveName {
   readonly kind: string;

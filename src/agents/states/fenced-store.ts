@@ -4,11 +4,11 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import { parseReply, unwrap } from '../../protocols/coordination/client/answers.ts';
-import type { LossReason } from '../../protocols/coordination/client/lease.ts';
-import type { RetryOptions, Sent } from '../../protocols/coordination/client/ordering.ts';
-import type { Answer } from '../../protocols/coordination/machine/context.ts';
-import { type ListEdit, recordLeaseMs } from './commands.ts';
+import type { Answer } from '../../protocols/store/declare.ts';
+import type { LossReason, RetryOptions, Sent } from '../../protocols/store/store.ts';
+import { parseReply, unwrap } from '../../protocols/store/store.ts';
+import { recordLeaseMs } from '../../work/holds.ts';
+import type { ListEdit } from './commands.ts';
 import type { HeldMember, RecordHolder, RecordTools } from './record-holder.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -47,7 +47,7 @@ export class FencedStore implements StateStore, HeldMember {
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */
   releasing: Promise<void> | undefined;
-  readonly #tools: RecordTools;
+  readonly #store: RecordTools;
   readonly #holder: RecordHolder;
   readonly #lost = new AbortController();
   /** Aborts the release. */
@@ -59,11 +59,11 @@ export class FencedStore implements StateStore, HeldMember {
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
-    tools: RecordTools,
+    store: RecordTools,
     holder: RecordHolder,
     { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
   ) {
-    this.#tools = tools;
+    this.#store = store;
     this.#holder = holder;
     this.id = id;
     this.kind = kind;
@@ -140,7 +140,7 @@ export class FencedStore implements StateStore, HeldMember {
   }
 
   async #write({ state, lists = [], ends, onStored }: Write): Promise<Answer> {
-    const { client, clock } = this.#tools;
+    const { client, clock } = this.#store;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
     // Even if it fails, it may be stored. So the next one must be later.
@@ -175,13 +175,13 @@ export class FencedStore implements StateStore, HeldMember {
     const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
     try {
       if (signal.aborted) return;
-      const answer = await this.#tools.client.repeat(command, resentUntil(signal));
+      const answer = await this.#store.client.repeat(command, resentUntil(signal));
       this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;
       // The validators must not go on counting a record as held that this node has forgotten.
       this.#holder.end('unknown');
-      if (!isQuorateError(error, 'STOPPED')) this.#tools.onError(error, `releasing the record of agent ${id}`);
+      if (!isQuorateError(error, 'STOPPED')) this.#store.onError(error, `releasing the record of agent ${id}`);
     } finally {
       this.drop();
     }

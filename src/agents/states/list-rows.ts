@@ -3,8 +3,8 @@
  *
  * Invariant: the segments below a list's length cover it without gaps or overlaps. Those beyond wait to be deleted.
  */
-import type { RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
-import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
+import type { RowContext } from '../../protocols/store/declare.ts';
+import { type Payer, type RowReader, table } from '../../protocols/store/declare.ts';
 import { type ListEdit, maxLists, type Segment } from './commands.ts';
 
 const lengths = table<[id: string, list: string], readonly [length: number, node: Payer['node']]>('states.list');

@@ -14,7 +14,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import { ChunkExchange } from '../../p2p/chunks/chunk-exchange.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import type { FetchChunks } from '../../protocols/coordination/values/tree-walk.ts';
+import type { FetchChunks } from '../../protocols/store/store.ts';
 import type { OwnStore } from './own-store.ts';
 
 const protocol = '/quorate/states/1';

@@ -1,16 +1,13 @@
 /** One incarnation of this node as a holder of records. It begins with a take, and its session keeps it alive. */
 import * as v from 'valibot';
 import type { AgentId } from '../../base/value.ts';
-import { parseReply } from '../../protocols/coordination/client/answers.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import { type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
-import type { Sent } from '../../protocols/coordination/client/ordering.ts';
-import type { KeptLease } from '../../protocols/coordination/client/session.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import type { Answer } from '../../protocols/coordination/machine/context.ts';
-import { attendedSchema, holderTopic, type IncarnationId, recordLeaseMs, withdrawnSchema } from './commands.ts';
+import type { Answer } from '../../protocols/store/declare.ts';
+import type { KeptLease, Sent, Store } from '../../protocols/store/store.ts';
+import { isExpected, type LossReason, leaseFromNow, parseReply } from '../../protocols/store/store.ts';
+import { holderTopic, type IncarnationId, recordLeaseMs } from '../../work/holds.ts';
+import { attendedSchema, withdrawnSchema } from './commands.ts';
 
-export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'sessions' | 'clock' | 'onError'>;
+export type RecordTools = Pick<Store, 'self' | 'epoch' | 'client' | 'sessions' | 'clock' | 'onError'>;
 
 /** A record that is held, or that is being taken or released. */
 export interface HeldMember {
@@ -24,25 +21,25 @@ const closeMs = 1_000;
 export class RecordHolder {
   readonly turn: IncarnationId;
   readonly members = new Map<AgentId, HeldMember>();
-  readonly #tools: RecordTools;
+  readonly #store: RecordTools;
   readonly #lease: KeptLease;
   readonly #unsubscribe: () => void;
   #number: number | undefined;
   #isOver = false;
 
   /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
-  constructor(tools: RecordTools, turn: IncarnationId) {
-    this.#tools = tools;
+  constructor(store: RecordTools, turn: IncarnationId) {
+    this.#store = store;
     this.turn = turn;
-    this.#lease = tools.sessions.keep({
+    this.#lease = store.sessions.keep({
       leaseMs: recordLeaseMs,
-      lease: leaseFromNow(tools.clock, recordLeaseMs),
+      lease: leaseFromNow(store.clock, recordLeaseMs),
       what: 'the records of the agents of this node',
       renewal: () => this.#renewal(),
       onAnswer: (answer) => this.#onRenewed(answer),
       onLost: (reason) => this.end(reason),
     });
-    this.#unsubscribe = tools.client.subscribe(holderTopic(tools.self), {
+    this.#unsubscribe = store.client.subscribe(holderTopic(store.self), {
       onEvent: (payload) => {
         if (v.is(withdrawnSchema, payload)) this.#withdraw(payload);
       },
@@ -75,9 +72,9 @@ export class RecordHolder {
     if (this.isOver) return;
     this.end(reason);
     try {
-      await this.#tools.client.submit({ kind: 'states.close', turn: this.turn }, { timeoutMs: closeMs });
+      await this.#store.client.submit({ kind: 'states.close', turn: this.turn }, { timeoutMs: closeMs });
     } catch (error) {
-      if (!isExpected(error)) this.#tools.onError(error, 'releasing the records of agents');
+      if (!isExpected(error)) this.#store.onError(error, 'releasing the records of agents');
     }
   }
 

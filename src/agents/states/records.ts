@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { AgentDetails } from '../agents.ts';
 import type { FencedStore } from './fenced-store.ts';
 

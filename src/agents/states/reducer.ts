@@ -14,16 +14,15 @@
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
-import { type Answer, done, refused } from '../../protocols/coordination/machine/context.ts';
 import type {
   QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
+  RowReader,
   RowReducer,
-} from '../../protocols/coordination/machine/row-reducer.ts';
-import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
-import { type ArchivedSave, type Command, type CommandOf, commands, type Query, queries, sizeOf } from './commands.ts';
+} from '../../protocols/store/declare.ts';
+import { type Answer, done, refused } from '../../protocols/store/declare.ts';
 import {
   asHolder,
   attempts,
@@ -45,7 +44,8 @@ import {
   validHoldOf,
   withdraw,
   withdrawnFrom,
-} from './holds.ts';
+} from '../../work/holds.ts';
+import { type ArchivedSave, type Command, type CommandOf, commands, type Query, queries, sizeOf } from './commands.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import {

@@ -3,10 +3,10 @@
  *
  * An agent *exists* while it has a row that is no deletion. One that has never saved has a row without a state.
  */
-import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
-import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
+import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/store/declare.ts';
+import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/store/declare.ts';
+import { forgetOrphan } from '../../work/holds.ts';
 import { type ArchivedSave, savedTopic } from './commands.ts';
-import { forgetOrphan } from './holds.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 

@@ -7,8 +7,8 @@ import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';
-import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { LostEvent, Registry } from '../../protocols/registry/registry.ts';
+import { isRetryable } from '../../protocols/store/store.ts';
 import type { FailedAgent } from '../agents.ts';
 import {
   AgentInstance,

@@ -53,13 +53,13 @@ type TeamConfig = ReturnType<typeof checkOptions<(typeof schema)['entries']>>;
 const assemblyMs = 120_000;
 
 export async function makeTeam<Reply>(
-  tools: TeamTools,
+  store: TeamTools,
   name: string,
   options: TeamOptions<Reply>,
 ): Promise<Team<Reply>> {
   const config = checkOptions('team', schema, { ...options, name });
   const id = `team/${name}`;
-  const members = new Members(tools, config);
+  const members = new Members(store, config);
   const { answer } = config as unknown as Required<TeamOptions<Reply>>;
   const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(config.roles))) });
   let limiter: RateLimiter | undefined;
@@ -69,14 +69,14 @@ export async function makeTeam<Reply>(
     const copy = copyPayload(message); // The caller may change it meanwhile.
     const agents = Object.entries(await members.all()).flatMap(([each, ids]) => ((role ?? each) === each ? ids : []));
     await limiter?.acquire(asked.signal && { signal: asked.signal });
-    return tools.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
+    return store.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
   };
   const ask = async (message: unknown, asked?: AskAllOptions): Promise<JointAnswer<Reply>> =>
     answer(await askAll(message, asked));
 
   // Each node defines its own kind, so that the team runs on the node that created it.
-  const kind = tools.agents.define(
-    `${id}@${tools.self}`,
+  const kind = store.agents.define(
+    `${id}@${store.self}`,
     async (context: AgentContext) => {
       await members.assemble(context.startChild);
       return {
@@ -89,7 +89,7 @@ export async function makeTeam<Reply>(
   const dissolve = async (): Promise<void> => {
     try {
       // Another node may have a team of that name.
-      if (tools.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await tools.agents.stop(id);
+      if (store.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await store.agents.stop(id);
     } catch (error) {
       // The team ends with its node.
       if (!isQuorateError(error, 'STOPPED')) throw error;
@@ -100,8 +100,8 @@ export async function makeTeam<Reply>(
   };
   const { requestsPerSecond } = config;
   try {
-    if (requestsPerSecond !== undefined) limiter = tools.infrastructure.rateLimiter({ id, requestsPerSecond });
-    await tools.startHere(kind.name, { id, timeoutMs: assemblyMs });
+    if (requestsPerSecond !== undefined) limiter = store.infrastructure.rateLimiter({ id, requestsPerSecond });
+    await store.startHere(kind.name, { id, timeoutMs: assemblyMs });
   } catch (error) {
     await dissolve();
     if (!isQuorateError(error, 'ALREADY_REGISTERED')) throw error;
@@ -113,7 +113,7 @@ export async function makeTeam<Reply>(
 
 /** Which agents have which role. */
 class Members implements Disposable {
-  readonly #tools: TeamTools;
+  readonly #store: TeamTools;
   readonly #config: TeamConfig;
   readonly #byRole = new Map<string, readonly AgentId[]>();
   readonly #started = new Set<AgentId>();
@@ -122,8 +122,8 @@ class Members implements Disposable {
   // Set by `assemble`.
   #start!: AgentContext['startChild'];
 
-  constructor(tools: TeamTools, config: TeamConfig) {
-    this.#tools = tools;
+  constructor(store: TeamTools, config: TeamConfig) {
+    this.#store = store;
     this.#config = config;
   }
 
@@ -142,7 +142,7 @@ class Members implements Disposable {
 
   async #fill(name: string): Promise<readonly AgentId[]> {
     const { count, find, kind } = this.#config.roles[name] as Required<TeamRole>;
-    const { registry, agents } = this.#tools;
+    const { registry, agents } = this.#store;
     // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
     const ended = new Set(
       agents.list().flatMap(({ id, state }) => (state === 'ended' || state === 'failed' ? [id] : [])),
@@ -188,7 +188,7 @@ class Members implements Disposable {
     if (this.#breakers.has(agent)) return;
     const { breaker, name } = this.#config;
     const id = `team/${name}/${agent}`;
-    this.#breakers.set(agent, this.#tools.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
+    this.#breakers.set(agent, this.#store.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
   }
 
   #unprotectFormer(): void {

@@ -3,7 +3,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { MachineParts } from '../../migrate/format-1/machine.ts';
 import { UpgradingMachine } from '../../migrate/machine.ts';
 import { loadMigrations } from '../../migrate/reducers.ts';
-import type { CoordinationMachine, RulesNotLoadedError } from '../../protocols/coordination/machine/machine.ts';
+import type { CoordinationMachine, RulesNotLoadedError } from '../../protocols/store/machine/machine.ts';
 
 export async function loadMachine(
   parts: MachineParts,

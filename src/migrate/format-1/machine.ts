@@ -10,11 +10,11 @@ import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
-import { isOnRows, type MachineStorage, type Reducers } from '../../protocols/coordination/machine/machine.ts';
 import type { CommandContext } from '../../protocols/pbft/application.ts';
+import { isExpected } from '../../protocols/store/client/client.ts';
+import { coordinationParameters } from '../../protocols/store/machine/limits.ts';
+import { isOnRows, type MachineStorage, type Reducers } from '../../protocols/store/machine/machine.ts';
+import type { Store } from '../../protocols/store/store.ts';
 import type { RowTree } from '../../storage/tree/row-tree.ts';
 import { UpgradingMachine } from '../machine.ts';
 import { inFormat } from '../reducers.ts';
@@ -90,7 +90,7 @@ export class MigratingMachine extends UpgradingMachine {
 
 export interface MachineParts {
   readonly freshReducers: () => Reducers;
-  readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
+  readonly store: Pick<Store, 'client' | 'onError'>;
   readonly signal: AbortSignal;
   readonly tree?: RowTree | undefined;
 }
@@ -99,14 +99,14 @@ export interface MachineParts {
 export function startMigration(parts: MachineParts): MigratingMachine {
   const machine = new MigratingMachine(parts.freshReducers, { tree: parts.tree });
   endFormat1(machine, parts).catch((error: unknown) => {
-    if (!isExpected(error)) parts.tools.onError(error, 'migrating the agreed state');
+    if (!isExpected(error)) parts.store.onError(error, 'migrating the agreed state');
   });
   return machine;
 }
 
 /** Repeats the command up to the next checkpoint, so that the logs and later validators no longer meet format 1. */
-async function endFormat1(machine: MigratingMachine, { tools, signal }: MachineParts): Promise<void> {
+async function endFormat1(machine: MigratingMachine, { store, signal }: MachineParts): Promise<void> {
   for (let sent = 0; sent < coordinationParameters.checkpointInterval && !machine.isMigrated; sent++) {
-    await tools.client.repeat(endOfFormat1, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
+    await store.client.repeat(endOfFormat1, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
   }
 }

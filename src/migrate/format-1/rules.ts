@@ -3,9 +3,9 @@
  * refused in a replay although it was accepted, or the reverse, would also change all later tokens and versions.
  */
 import * as v from 'valibot';
-import { maxLeaseMs } from '../../protocols/coordination/machine/limits.ts';
-import type { AnyReducer } from '../../protocols/coordination/machine/reducer.ts';
-import { whole } from '../../protocols/coordination/machine/shapes.ts';
+import { maxLeaseMs } from '../../protocols/store/machine/limits.ts';
+import type { AnyReducer } from '../../protocols/store/machine/reducer.ts';
+import { whole } from '../../protocols/store/machine/shapes.ts';
 
 const dayMs = 86_400_000;
 

@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
-import { bytes } from '../../protocols/coordination/machine/shapes.ts';
+import { bytes } from '../../protocols/store/machine/shapes.ts';
 
 const common = { time: v.number(), token: v.number(), revision: v.number(), deadlines: v.array(v.unknown()) };
 const format1 = v.strictObject({ ...common, reducers: v.array(v.strictTuple([v.string(), bytes()])) });

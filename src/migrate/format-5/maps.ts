@@ -7,13 +7,13 @@ import { byKey, byText, Sorted } from '../../base/collections/sorted.ts';
 import { decodePayload } from '../../base/encoding/payload.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import { type Answer, type Context, done } from '../../protocols/coordination/machine/context.ts';
-import { maxNameLength, maxThings, maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
-import type { Reducer } from '../../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
-import { bytes, name, whole } from '../../protocols/coordination/machine/shapes.ts';
 import * as mapRows from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { refused, tooMany } from '../../protocols/coordination/primitives/atoms/refusals.ts';
+import { type Answer, type Context, done } from '../../protocols/store/machine/context.ts';
+import { maxNameLength, maxThings, maxValueBytes } from '../../protocols/store/machine/limits.ts';
+import type { Reducer } from '../../protocols/store/machine/reducer.ts';
+import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
+import { bytes, name, whole } from '../../protocols/store/machine/shapes.ts';
 
 /** The most entries in one page. */
 const maxPageEntries = 1_000;

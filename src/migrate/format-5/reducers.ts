@@ -1,5 +1,5 @@
 /** The reducers that were in memory up to format 5, and are on rows since. Only `loadMigrations` imports this file. */
-import type { AnyReducer } from '../../protocols/coordination/machine/reducer.ts';
+import type { AnyReducer } from '../../protocols/store/machine/reducer.ts';
 import { convertJournal } from './journal/convert.ts';
 import { JournalReducer } from './journal/reducer.ts';
 import { convertMaps, MapReducer } from './maps.ts';

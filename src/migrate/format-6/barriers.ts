@@ -1,9 +1,6 @@
 /** Barriers up to format 6: in memory, with limits of their own, and with charges for scans. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import type { Answer, CommandContext, Context } from '../../protocols/coordination/machine/context.ts';
-import type { Reducer } from '../../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
 import {
   type BarrierCommand,
   type BarrierQuery,
@@ -24,6 +21,9 @@ import {
   timers,
   type VerifySignature,
 } from '../../protocols/coordination/primitives/barrier/rules.ts';
+import type { Answer, CommandContext, Context } from '../../protocols/store/machine/context.ts';
+import type { Reducer } from '../../protocols/store/machine/reducer.ts';
+import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
 import { MemoryBarrier } from './memory-barrier.ts';
 
 const maxBarriers = 10_000;

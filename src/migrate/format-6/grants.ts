@@ -5,11 +5,6 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import type { Answer, CommandContext, Context } from '../../protocols/coordination/machine/context.ts';
-import type { Reducer } from '../../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
-import { RowStore } from '../../protocols/coordination/machine/row-store.ts';
-import { bytes, knownNode, row } from '../../protocols/coordination/machine/shapes.ts';
 import {
   type Ending,
   endingSchema,
@@ -38,6 +33,11 @@ import {
   payerOf,
   type Resource,
 } from '../../protocols/coordination/primitives/grants/store.ts';
+import type { Answer, CommandContext, Context } from '../../protocols/store/machine/context.ts';
+import type { Reducer } from '../../protocols/store/machine/reducer.ts';
+import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
+import { RowStore } from '../../protocols/store/machine/row-store.ts';
+import { bytes, knownNode, row } from '../../protocols/store/machine/shapes.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 
 const maxGrants = 50_000;

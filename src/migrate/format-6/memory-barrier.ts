@@ -2,7 +2,6 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import { knownNode, node, row } from '../../protocols/coordination/machine/shapes.ts';
 import {
   nonceSchema,
   type Outcome,
@@ -25,6 +24,7 @@ import {
   sharesOf,
 } from '../../protocols/coordination/primitives/barrier/generations.ts';
 import type { LocationReport } from '../../protocols/coordination/primitives/barrier/locations.ts';
+import { knownNode, node, row } from '../../protocols/store/machine/shapes.ts';
 
 const arrivalRow = row({ node, as: nameSchema, zone: nameSchema, attempt: v.number(), until: v.number() });
 const pairs = v.array(v.strictTuple([v.string(), v.number()]));

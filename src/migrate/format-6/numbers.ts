@@ -3,10 +3,6 @@ import * as v from 'valibot';
 import { byKey } from '../../base/collections/sorted.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import { type Answer, type Context, done } from '../../protocols/coordination/machine/context.ts';
-import type { AnyReducer } from '../../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
-import { integer, name } from '../../protocols/coordination/machine/shapes.ts';
 import {
   addTo,
   bytesOfName,
@@ -15,6 +11,10 @@ import {
   type NumberReducer,
 } from '../../protocols/coordination/primitives/atoms/number-reducers.ts';
 import { tooMany } from '../../protocols/coordination/primitives/atoms/refusals.ts';
+import { type Answer, type Context, done } from '../../protocols/store/machine/context.ts';
+import type { AnyReducer } from '../../protocols/store/machine/reducer.ts';
+import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
+import { integer, name } from '../../protocols/store/machine/shapes.ts';
 
 const maxNumbers = 100_000;
 const snapshotSchema = v.array(v.strictTuple([name, integer]));

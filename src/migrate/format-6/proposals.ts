@@ -5,9 +5,6 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done } from '../../protocols/coordination/machine/context.ts';
-import type { Reducer } from '../../protocols/coordination/machine/reducer.ts';
-import type { Converter } from '../../protocols/coordination/machine/row-reducer.ts';
 import {
   type Command,
   commands,
@@ -24,6 +21,9 @@ import { ProposalRows } from '../../protocols/coordination/primitives/proposals/
 import { refused, tooMany } from '../../protocols/coordination/primitives/proposals/refusals.ts';
 import { ProposalRules, type ProposalStore } from '../../protocols/coordination/primitives/proposals/rules.ts';
 import { countVote, type RunningTally, runningTally } from '../../protocols/coordination/primitives/proposals/tally.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../protocols/store/machine/context.ts';
+import type { Reducer } from '../../protocols/store/machine/reducer.ts';
+import type { Converter } from '../../protocols/store/machine/row-reducer.ts';
 
 const maxOpen = 10_000;
 const maxOpenPerNode = 1_000;

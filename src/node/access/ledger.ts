@@ -7,9 +7,9 @@ import * as v from 'valibot';
 import { ignoring, reportUnless, whenSettled } from '../../base/catching.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { isExpected } from '../../protocols/store/client/client.ts';
 
 const entrySchema = v.object({
   /** The entry has no effect after this time, and is deleted. */

@@ -11,12 +11,12 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import { reach } from '../../p2p/channels/outbound-channel.ts';
 import { connectTimeoutMs, type Network } from '../../p2p/network.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
-import type { Validators } from '../../protocols/coordination/validators.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { isLive } from '../../protocols/sharing/live-node-feeds.ts';
+import { isExpected } from '../../protocols/store/client/client.ts';
+import { reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
+import type { Validators } from '../../protocols/store/group/validators.ts';
+import type { Store } from '../../protocols/store/store.ts';
 import { excludePrefix, type Gatekeeper, type KeyRequest, keysProtocol } from '../admission/gatekeeper.ts';
 import { isRetired, keySchema, motionsFor } from '../admission/keyring.ts';
 
@@ -25,7 +25,7 @@ export interface MemberParts {
   readonly network: Network;
   readonly membership: MeshMembership;
   readonly validators: Validators;
-  readonly tools: CoordinationTools;
+  readonly store: Store;
 }
 
 interface Parts extends MemberParts {
@@ -43,15 +43,15 @@ export class Members {
   constructor(parts: Parts) {
     this.#parts = parts;
     // A removal is an invalid argument once that of another validator has taken effect.
-    const report = reportUnless(parts.tools.onError, 'completing an exclusion', isExpected, 'INVALID_ARGUMENT');
+    const report = reportUnless(parts.store.onError, 'completing an exclusion', isExpected, 'INVALID_ARGUMENT');
     parts.gatekeeper.onExcluded = (node) => void this.#complete(node).catch(report);
   }
 
   /** Every validator does this, since the last vote may arrive after all commands have returned. */
   async #complete(node: NodeId): Promise<void> {
-    const { gatekeeper, network, validators, tools, stopping, endTokens } = this.#parts;
+    const { gatekeeper, network, validators, store, stopping, endTokens } = this.#parts;
     if (!gatekeeper.motions.isValidator(network.self)) return;
-    reportLostProcess(tools, node, Number.MAX_SAFE_INTEGER, stopping);
+    reportLostProcess(store, node, Number.MAX_SAFE_INTEGER, stopping);
     // First, because its read also brings this node's list of validators up to date.
     await endTokens(node);
     if ([network.self, node].every((id) => gatekeeper.motions.isValidator(id))) await validators.remove(node);

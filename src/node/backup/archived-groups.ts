@@ -1,13 +1,13 @@
 /** Finds the groups in an archive, and chooses the one to restore. */
 import { QuorateError } from '../../base/errors.ts';
-import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { inParallel } from '../../protocols/coordination/archive/blocks.ts';
-import { damagedArchive, groupKey } from '../../protocols/coordination/archive/format.ts';
-import { type Head, HeadObject, type Term } from '../../protocols/coordination/archive/head.ts';
-import { type Lineage, listGroups, rolesIn } from '../../protocols/coordination/archive/lineage.ts';
-import type { ArchivePart } from '../../protocols/coordination/archive/part.ts';
-import type { ArchiveRole } from '../../protocols/coordination/archive/role.ts';
-import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
+import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
+import { inParallel } from '../../protocols/store/archive/blocks.ts';
+import { damagedArchive, groupKey } from '../../protocols/store/archive/format.ts';
+import { type Head, HeadObject, type Term } from '../../protocols/store/archive/head.ts';
+import { type Lineage, listGroups, rolesIn } from '../../protocols/store/archive/lineage.ts';
+import type { ArchivePart } from '../../protocols/store/archive/part.ts';
+import type { ArchiveRole } from '../../protocols/store/archive/role.ts';
+import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
 
 export interface FoundGroup extends Lineage {
   readonly definition: GroupDefinition;

@@ -1,9 +1,9 @@
 /** What an operator's commands may do to the head of an archive. Neither displaces a group that renews its lease. */
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
-import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { type Claim, HeadObject, succeeded } from '../../protocols/coordination/archive/head.ts';
-import { copyKey } from '../../protocols/coordination/archive/lineage.ts';
+import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
+import { type Claim, HeadObject, succeeded } from '../../protocols/store/archive/head.ts';
+import { copyKey } from '../../protocols/store/archive/lineage.ts';
 import { type FoundGroup, standingsIn } from './archived-groups.ts';
 
 /** The timers of `realClock` would let a command end while it waits. */

@@ -6,10 +6,10 @@ import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { chunksFrom, inParallel } from '../../protocols/coordination/archive/blocks.ts';
-import type { ArchivePart } from '../../protocols/coordination/archive/part.ts';
-import type { MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
-import { dataPartsOf } from '../../protocols/coordination/values/tree-walk.ts';
+import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts';
+import type { ArchivePart } from '../../protocols/store/archive/part.ts';
+import type { MachineValues } from '../../protocols/store/machine/value-counts.ts';
+import { dataPartsOf } from '../../protocols/store/values/tree-walk.ts';
 import type { ChunkStore, Hash } from '../../storage/chunk-store.ts';
 
 /** Values of up to 64 MiB are in memory while they are copied. */

@@ -1,6 +1,7 @@
 /** What a backup holds of a data directory: small files whole, and stores as a stream of records. */
-import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
+
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
 import { keyName } from '../../storage/key-file.ts';
 import { isStore, ownStores } from '../files/store-names.ts';

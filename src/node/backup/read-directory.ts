@@ -7,9 +7,9 @@
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { realClock } from '../../base/runtime/clock.ts';
-import { graceMs } from '../../protocols/coordination/values/group-values.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
+import { graceMs } from '../../protocols/store/values/group-values.ts';
 import { viewChunkFile } from '../../storage/chunk-file.ts';
 import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';

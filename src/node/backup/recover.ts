@@ -11,17 +11,12 @@ import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { joinedIn } from '../../migrate/joined-folder.ts';
 import { withMachineForLog } from '../../migrate/load.ts';
-import {
-  defineGroup,
-  encodeDefinition,
-  type GroupDefinition,
-  idOf,
-} from '../../protocols/coordination/group/definition.ts';
-import { type Recovery, recoverGroup } from '../../protocols/coordination/group/recovery.ts';
-import type { Reducers } from '../../protocols/coordination/machine/machine.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { defineGroup, encodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
+import { type Recovery, recoverGroup } from '../../protocols/store/group/recovery.ts';
+import type { Reducers } from '../../protocols/store/machine/machine.ts';
 import { removeChunkFile } from '../../storage/chunk-file.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
@@ -35,7 +30,7 @@ import { recode } from '../files/recode.ts';
 import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { hasIdentity, nodesIn } from '../site/site-root.ts';
-import { verifyWith } from '../wiring/coordination-tools.ts';
+import { verifyWith } from '../wiring/store.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';

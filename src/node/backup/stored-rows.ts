@@ -1,18 +1,18 @@
 /** The rows and large values that belong to a validator's log, read without running the validator. */
 import { encodeReference } from '../../base/encoding/value-reference.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
-import { CoordinationMachine, rowsRootOf } from '../../protocols/coordination/machine/machine.ts';
-import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
-import { ColdMarks } from '../../protocols/coordination/values/cold-marks.ts';
-import { requireCounts } from '../../protocols/coordination/values/counted-chunks.ts';
-import { holderOf } from '../../protocols/coordination/values/released-values.ts';
-import { type Hold, ValueStore } from '../../protocols/coordination/values/value-store.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { applicationStateOf } from '../../protocols/pbft/replicated.ts';
+import { coordinationParameters } from '../../protocols/store/machine/limits.ts';
+import { CoordinationMachine, rowsRootOf } from '../../protocols/store/machine/machine.ts';
+import type { KnownValue, MachineValues } from '../../protocols/store/machine/value-counts.ts';
+import { ColdMarks } from '../../protocols/store/values/cold-marks.ts';
+import { requireCounts } from '../../protocols/store/values/counted-chunks.ts';
+import { holderOf } from '../../protocols/store/values/released-values.ts';
+import { type Hold, ValueStore } from '../../protocols/store/values/value-store.ts';
 import { type ChunkStore, type ChunkView, type Hash, isDamage, MemoryChunkStore } from '../../storage/chunk-store.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { type PageSource, pagesOf } from '../../storage/tree/stored-pages.ts';

@@ -1,6 +1,8 @@
 /** Checks the objects of a group's latest point for a listing. It executes nothing, so it needs no state machines. */
 import { isQuorateError, messageOf } from '../../base/errors.ts';
-import { inParallel } from '../../protocols/coordination/archive/blocks.ts';
+import { decodeStable } from '../../protocols/pbft/encoding.ts';
+import { applicationStateOf } from '../../protocols/pbft/replicated.ts';
+import { inParallel } from '../../protocols/store/archive/blocks.ts';
 import {
   type BlockLinks,
   blockKey,
@@ -8,13 +10,11 @@ import {
   isDamagedArchive,
   nameIn,
   type SignedEntry,
-} from '../../protocols/coordination/archive/format.ts';
-import { LogView } from '../../protocols/coordination/archive/log-view.ts';
-import type { ArchivePart, Base } from '../../protocols/coordination/archive/part.ts';
-import { isSoundBlock } from '../../protocols/coordination/archive/soundness.ts';
-import { rowsRootOf } from '../../protocols/coordination/machine/machine.ts';
-import { decodeStable } from '../../protocols/pbft/encoding.ts';
-import { applicationStateOf } from '../../protocols/pbft/replicated.ts';
+} from '../../protocols/store/archive/format.ts';
+import { LogView } from '../../protocols/store/archive/log-view.ts';
+import type { ArchivePart, Base } from '../../protocols/store/archive/part.ts';
+import { isSoundBlock } from '../../protocols/store/archive/soundness.ts';
+import { rowsRootOf } from '../../protocols/store/machine/machine.ts';
 import type { Hash } from '../../storage/chunk-store.ts';
 import { type FoundGroup, iso } from './archived-groups.ts';
 

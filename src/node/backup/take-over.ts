@@ -3,17 +3,12 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
-import type { ArchiveStores } from '../../protocols/coordination/archive/archive.ts';
-import { type Head, HeadObject, type Term } from '../../protocols/coordination/archive/head.ts';
-import { listGroups, roleIn } from '../../protocols/coordination/archive/lineage.ts';
-import { asMessage, findingOfRole } from '../../protocols/coordination/archive/role.ts';
-import { lostHead, takeHead } from '../../protocols/coordination/archive/succession.ts';
-import {
-  decodeDefinition,
-  defineGroup,
-  encodeDefinition,
-  idOf,
-} from '../../protocols/coordination/group/definition.ts';
+import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
+import { type Head, HeadObject, type Term } from '../../protocols/store/archive/head.ts';
+import { listGroups, roleIn } from '../../protocols/store/archive/lineage.ts';
+import { asMessage, findingOfRole } from '../../protocols/store/archive/role.ts';
+import { lostHead, takeHead } from '../../protocols/store/archive/succession.ts';
+import { decodeDefinition, defineGroup, encodeDefinition, idOf } from '../../protocols/store/group/definition.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { keyName, readNodeId, replaceIdentity } from '../../storage/key-file.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import type { Claim } from '../../protocols/coordination/archive/head.ts';
+import type { Claim } from '../../protocols/store/archive/head.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** By the id of the group. */

@@ -9,7 +9,7 @@
 import { open, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Logger } from '../../base/reporting/log.ts';
-import { brokenMark } from '../../protocols/coordination/values/counted-chunks.ts';
+import { brokenMark } from '../../protocols/store/values/counted-chunks.ts';
 import { copyEncrypted } from '../../storage/chunk-salvage.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';

@@ -2,8 +2,8 @@
 
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../../protocols/coordination/archive/archive.ts';
 import type { JournalMirror } from '../../protocols/replication/feed-journal.ts';
+import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../../protocols/store/archive/archive.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { readClaims } from './claims-file.ts';
 
@@ -32,7 +32,7 @@ export async function openArchive(
   journal: JournalMirror | undefined,
 ): Promise<OpenArchive | undefined> {
   if (archive === undefined) return undefined;
-  const { LeasedArchive } = await import('../../protocols/coordination/archive/leased-archive.ts');
+  const { LeasedArchive } = await import('../../protocols/store/archive/leased-archive.ts');
   const { openArchiveStores } = await import('../../storage/objects/open.ts');
   const stores = await openArchiveStores(archive.url, readEncryptionKeys(encryptionKey));
   const claims = dataDir === undefined ? {} : await readClaims(dataDir);
@@ -56,8 +56,8 @@ export async function untilAbandoned(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
-  const { HeadObject } = await import('../../protocols/coordination/archive/head.ts');
-  const { watchSuccessor } = await import('../../protocols/coordination/archive/succession.ts');
+  const { HeadObject } = await import('../../protocols/store/archive/head.ts');
+  const { watchSuccessor } = await import('../../protocols/store/archive/succession.ts');
   const { openArchiveStores } = await import('../../storage/objects/open.ts');
   const { root } = await openArchiveStores(archive?.url ?? '', undefined, { readOnly: true });
   await watchSuccessor(new HeadObject(root, mesh), clock, signal).finally(() => root.close());

@@ -3,9 +3,6 @@ import { mkdir, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { GroupDefinition } from '../../protocols/coordination/group/definition.ts';
-import type { GroupMemory } from '../../protocols/coordination/group/finder.ts';
-import type { StoreFiles, StoreName } from '../../protocols/coordination/group/state/stores.ts';
 import { groupOfLog, headerBytes } from '../../protocols/pbft/driver/log-frames.ts';
 import {
   createMemoryLog,
@@ -13,6 +10,9 @@ import {
   openFileLog,
   type WriteAheadLog,
 } from '../../protocols/pbft/driver/write-ahead-log.ts';
+import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
+import type { GroupMemory } from '../../protocols/store/group/finder.ts';
+import type { StoreFiles, StoreName } from '../../protocols/store/group/state/stores.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';

@@ -6,11 +6,11 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, unready, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
-import type { ArchiveStatus } from '../../protocols/coordination/archive/archive.ts';
-import { findingOfRole } from '../../protocols/coordination/archive/role.ts';
-import type { ArchiveHealth, OrderingStatus } from '../../protocols/coordination/coordination.ts';
-import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
+import type { ArchiveStatus } from '../../protocols/store/archive/archive.ts';
+import { findingOfRole } from '../../protocols/store/archive/role.ts';
+import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import type { ArchiveHealth, OrderingStatus } from '../../protocols/store/status.ts';
 
 const entryKey = entryKeys.archive;
 const lookMs = 1_000;

@@ -6,7 +6,6 @@
  */
 
 import type { StuckAgents } from '../../agents/agents.ts';
-import type { FailingCalls } from '../../agents/schedules/calls.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
@@ -14,10 +13,12 @@ import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
-import type { CoordinationStatus, OrderingStatus } from '../../protocols/coordination/coordination.ts';
-import { describeFounding } from '../../protocols/coordination/group/founding.ts';
+import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
 import type { DocumentProblems } from '../../protocols/documents/documents.ts';
+import { describeFounding } from '../../protocols/store/group/founding.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
+import type { FailingCalls } from '../../work/schedules/calls.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';

@@ -1,7 +1,7 @@
 /** What health says while one validator has the only copy of the agreed state, although other machines could have one. */
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
-import type { AwaitedCandidate, OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import type { AwaitedCandidate, OrderingStatus } from '../../protocols/store/status.ts';
 
 /** The reasons that need an operator come first. */
 const explanations: Readonly<Record<AwaitedCandidate['reason'], readonly [why: string, advice: string]>> = {

@@ -4,10 +4,10 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
-import { reserveShare, spareShare } from '../../protocols/coordination/machine/quota.ts';
-import { overhead } from '../../protocols/coordination/storage/quota-declaration.ts';
-import type { StorageUsage, StorageUser } from '../../protocols/coordination/storage/usage.ts';
+import { reserveShare, spareShare } from '../../protocols/store/machine/quota.ts';
+import { overhead } from '../../protocols/store/quota/quota-declaration.ts';
+import type { StorageUsage, StorageUser } from '../../protocols/store/quota/usage.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { ofArchive } from './archive.ts';
 
 type NameOf = (node: string) => string;

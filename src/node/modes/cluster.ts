@@ -39,10 +39,10 @@ import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
-import type { Locate } from '../wiring/coordination-tools.ts';
 import { documentsMember } from '../wiring/documents.ts';
 import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
 import { makeMembership } from '../wiring/membership.ts';
+import type { Locate } from '../wiring/store.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
 import { clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
@@ -311,14 +311,14 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 
   get member(): MemberParts {
-    const { tools, coordination } = this.#coordination;
+    const { store, coordination } = this.#coordination;
     const { network } = this.#host;
     return {
       gatekeeper: this.#gatekeeper,
       network,
       membership: this.membership,
       validators: coordination.validators,
-      tools,
+      store,
     };
   }
 

@@ -1,11 +1,11 @@
 /** Coordination of a mesh by a group of validators over the network. */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
-import type { ListedAddress } from '../../protocols/coordination/group/founding.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import type { ListedAddress } from '../../protocols/store/group/founding.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';

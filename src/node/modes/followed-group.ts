@@ -8,15 +8,24 @@ import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
 import { createMachine, wouldDiverge } from '../../migrate/machine.ts';
-import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import type { GroupEntries } from '../../protocols/coordination/group/announcements.ts';
-import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
-import { GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
-import { GroupValidators } from '../../protocols/coordination/group/group-validators.ts';
-import { reportLostNodes, reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
-import { Offers } from '../../protocols/coordination/group/offers.ts';
-import type { GroupEvent } from '../../protocols/coordination/group/ordering-parts.ts';
+import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
+import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
+import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
+import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { maxFaulty } from '../../protocols/pbft/quorum.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
+import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
+import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
+import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
+import { reportLostNodes, reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
+import { Offers } from '../../protocols/store/group/offers.ts';
+import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
 import {
   awaitedCandidates,
   awaitsPromotion,
@@ -24,20 +33,11 @@ import {
   type ReconfigurationParts,
   stepDown,
   validatorRole,
-} from '../../protocols/coordination/group/reconfiguration.ts';
-import { requireReach, statusOf, trustOf } from '../../protocols/coordination/group/status.ts';
-import { isFullDisk } from '../../protocols/coordination/group/validator-lifecycle.ts';
-import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
-import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
-import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
-import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
-import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
-import { declareQuota } from '../../protocols/coordination/storage/quota-declaration.ts';
-import type { Membership } from '../../protocols/membership/membership.ts';
-import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
-import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
-import { maxFaulty } from '../../protocols/pbft/quorum.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+} from '../../protocols/store/group/reconfiguration.ts';
+import { requireReach, statusOf, trustOf } from '../../protocols/store/group/status.ts';
+import { isFullDisk } from '../../protocols/store/group/validator-lifecycle.ts';
+import { declareQuota } from '../../protocols/store/quota/quota-declaration.ts';
+import type { Store } from '../../protocols/store/store.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
 import { type ArchiveWatch, watchArchive } from '../health/archive.ts';
@@ -45,7 +45,7 @@ import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { type Locate, stateMachines, toolsFor, verifyWith, watchDeclaration } from '../wiring/coordination-tools.ts';
+import { type Locate, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
 
@@ -92,7 +92,7 @@ export class FollowedGroup<Custom> {
   readonly #machines: readonly AnyStateMachine[];
   readonly #startedAt: number;
   readonly #ordering: GroupOrdering;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #primitives: CoordinationParts;
   readonly #reconfiguration: ReconfigurationParts;
   readonly #promotion: ReturnType<typeof promote>;
@@ -119,12 +119,12 @@ export class FollowedGroup<Custom> {
       this.#tenure.requireNotReplaced();
       if (isOptional) requireReach(ordering, membership, host.network);
     };
-    this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, {
+    this.#store = storeFor(assembly, ordering, host, this.#nameOf, locate, {
       checkReach,
       group: () => ordering.currentSession,
       requireWritable: (within) => ordering.requireWritable(within),
     });
-    this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#tools);
+    this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#store);
     this.#archiveWatch = watchArchive({
       self: host.identity.id,
       url: options.archive?.url,
@@ -140,7 +140,7 @@ export class FollowedGroup<Custom> {
       if (member.state === 'left') ordering.validator?.replica.suspect(member.id);
       else if (member.state === 'unreachable') ordering.validator?.replica.suspectIfSilent(member.id);
     });
-    reportLostNodes({ membership, tools: this.#tools, isValidator: () => this.#isValidator, epochOf });
+    reportLostNodes({ membership, store: this.#store, isValidator: () => this.#isValidator, epochOf });
     const listedHosts = hostsInList(options);
     const listed = listedHosts === undefined ? undefined : listedHosts > 1;
     const offers = new Offers(entries, host.identity.id, listed);
@@ -169,7 +169,7 @@ export class FollowedGroup<Custom> {
     return {
       ...this.#primitives,
       ordering,
-      tools: this.#tools,
+      store: this.#store,
       registryNames,
       start: () => ordering.start(),
       refused: () => ordering.refused,
@@ -224,7 +224,7 @@ export class FollowedGroup<Custom> {
       ensureConnected: this.#ensureConnected,
       makeMachine: (tree) => createMachine(verify, machines, tree),
       loadMachine: (tree, met) =>
-        loadMachine({ freshReducers, tree, tools: this.#tools, signal: this.#stopping.signal }, met),
+        loadMachine({ freshReducers, tree, store: this.#store, signal: this.#stopping.signal }, met),
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => files.openLog(definition),
       stores: files,
@@ -258,7 +258,7 @@ export class FollowedGroup<Custom> {
         .members()
         .filter(({ id, zone, state }) => id !== identity.id && zone === options.zone && state === 'alive')
         .map(({ id }) => id);
-    return coordinationOver(this.#tools, {
+    return coordinationOver(this.#store, {
       // Hierarchical barriers are for several zones.
       ...(protocolSuffix === undefined && {
         zone: {
@@ -268,7 +268,7 @@ export class FollowedGroup<Custom> {
       }),
       validators: new GroupValidators(ordering, this.#nameOf, ofZone),
       onUsage: usageLogger(options.logger, clock, this.#nameOf),
-      validatorsBehind: (within) => validatorsBehind(this.#tools.client, within),
+      validatorsBehind: (within) => validatorsBehind(this.#store.client, within),
       status: () => ({
         ...statusOf(ordering, needsValidators),
         ...this.#archiveWatch.status(),
@@ -288,7 +288,7 @@ export class FollowedGroup<Custom> {
     // Declare on both events, because this node may not be a validator yet when its replica starts.
     if (this.#isValidator && (event.kind === 'validating' || event.kind === 'group')) {
       void this.#declare();
-      this.#stopWitnessing ??= reportLocations(this.#tools);
+      this.#stopWitnessing ??= reportLocations(this.#store);
     } else if (event.kind === 'group' || event.kind === 'switched') {
       this.#declaring?.abort();
       this.#stopWitnessing?.();
@@ -320,16 +320,16 @@ export class FollowedGroup<Custom> {
     this.#declaring?.abort();
     this.#declaring = new AbortController();
     const { signal } = this.#declaring;
-    const [tools, machines] = [this.#tools, this.#machines];
+    const [store, machines] = [this.#store, this.#machines];
     const isConnected = (peer: NodeId): boolean => this.#host.network.isConnected(peer);
-    watchDeclaration(tools, declareFormats({ tools, machines, isConnected, signal }), signal);
+    watchDeclaration(store, declareFormats({ store, machines, isConnected, signal }), signal);
     const [ordering, chosenBytes] = [this.#ordering, this.#assembly.options.coordination.quotaBytes];
     if (chosenBytes === undefined && this.#host.room === undefined) return;
     const room = async () => this.#host.room?.();
     const hasRunOut = (): boolean => isFullDisk(ordering.failure);
     const coldBytes = () => ordering.validator?.values.coldBytes;
     const source = { chosenBytes, coldBytes, room, hasRunOut, f: ordering.group?.f ?? 0 };
-    await declareQuota(tools, source, signal);
+    await declareQuota(store, source, signal);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */
@@ -338,7 +338,7 @@ export class FollowedGroup<Custom> {
     const { identity, epoch } = this.#host;
     const beganAt = definition && (await this.#parts.files.beganAt(definition));
     if (beganAt !== undefined && beganAt < this.#startedAt && this.#isValidator) {
-      reportLostProcess(this.#tools, identity.id, epoch - 1, this.#stopping.signal);
+      reportLostProcess(this.#store, identity.id, epoch - 1, this.#stopping.signal);
     }
   }
 }

@@ -1,10 +1,10 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
 import type { Logger } from '../../base/reporting/log.ts';
-import type { SplitBrain } from '../../protocols/coordination/group/announcements.ts';
-import type { GroupEvent } from '../../protocols/coordination/group/ordering-parts.ts';
-import type { SwitchReason } from '../../protocols/coordination/group/switching.ts';
+import type { SplitBrain } from '../../protocols/store/group/announcements.ts';
+import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
+import type { SwitchReason } from '../../protocols/store/group/switching.ts';
 import type { Assembly } from '../parts.ts';
-import type { NameOf } from '../wiring/coordination-tools.ts';
+import type { NameOf } from '../wiring/store.ts';
 
 const whySwitched: Readonly<Record<SwitchReason, string>> = {
   blank: 'its own had decided nothing.',

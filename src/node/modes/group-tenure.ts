@@ -2,12 +2,12 @@
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId } from '../../base/identity/node-id.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
-import type { ArchiveOwner } from '../../protocols/coordination/archive/archive.ts';
-import { asMessage, findingOfRole } from '../../protocols/coordination/archive/role.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { idOf } from '../../protocols/coordination/group/definition.ts';
-import type { GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
-import { reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
+import type { ArchiveOwner } from '../../protocols/store/archive/archive.ts';
+import { asMessage, findingOfRole } from '../../protocols/store/archive/role.ts';
+import { idOf } from '../../protocols/store/group/definition.ts';
+import type { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
+import { reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
+import type { Store } from '../../protocols/store/store.ts';
 import { untilAbandoned } from '../files/open-archive.ts';
 import type { Assembly } from '../parts.ts';
 
@@ -20,16 +20,16 @@ const drainMs = 6_000;
 export class GroupTenure implements ArchiveOwner {
   readonly #assembly: Assembly<unknown>;
   readonly #ordering: GroupOrdering;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #blank = new Set<string>();
   #deadline: Timer | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(assembly: Assembly<unknown>, ordering: GroupOrdering, tools: CoordinationTools) {
+  constructor(assembly: Assembly<unknown>, ordering: GroupOrdering, store: Store) {
     const { options, lifecycle, clock } = assembly;
     this.#assembly = assembly;
     this.#ordering = ordering;
-    this.#tools = tools;
+    this.#store = store;
     if (options.archive?.takeOver !== true) return;
     lifecycle.signal.addEventListener('abort', () => {
       this.#deadline = clock.after(this.#isReplaced ? 0 : drainMs, () => this.stop());
@@ -47,7 +47,7 @@ export class GroupTenure implements ArchiveOwner {
   /** Frees the agents and runs of the earlier writers, which would otherwise wait for their leases. */
   onTakenOver(writers: readonly string[]): void {
     const { signal } = this.#assembly.lifecycle;
-    for (const node of writers.filter(isNodeId)) reportLostProcess(this.#tools, node, Number.MAX_SAFE_INTEGER, signal);
+    for (const node of writers.filter(isNodeId)) reportLostProcess(this.#store, node, Number.MAX_SAFE_INTEGER, signal);
   }
 
   onReplaced(): void {
@@ -71,7 +71,7 @@ export class GroupTenure implements ArchiveOwner {
 
   async #stop(): Promise<void> {
     this.#deadline?.cancel();
-    this.#tools.client.stop();
+    this.#store.client.stop();
     const archive = this.#ordering.validator?.archive;
     const unarchived = archive && (await archive.close());
     if (unarchived !== undefined) this.#assembly.onUnarchived(unarchived);

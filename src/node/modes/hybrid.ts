@@ -6,11 +6,11 @@
 import { whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { delay } from '../../base/runtime/clock.ts';
-import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
-import { validatorRole } from '../../protocols/coordination/group/reconfiguration.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { defineGroup, idOf } from '../../protocols/store/group/definition.ts';
+import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';

@@ -5,30 +5,23 @@
 
 import { createReducers } from '../../agents/reducers.ts';
 import type { Identity } from '../../base/identity/identity.ts';
-import { localGroupId } from '../../protocols/coordination/certificates/certificate.ts';
-import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
-import { CoordinationMachine } from '../../protocols/coordination/machine/machine.ts';
 import { reportLocations } from '../../protocols/coordination/primitives/barrier/location-reporter.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { declareMachines } from '../../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import { coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { scoped } from '../../protocols/coordination/scope.ts';
-import { quotaFor } from '../../protocols/coordination/storage/quota-declaration.ts';
-import { LocalValidators } from '../../protocols/coordination/validators.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { foundingGroup } from '../../protocols/pbft/group.ts';
+import { localGroupId } from '../../protocols/store/certificates/certificate.ts';
+import { LocalOrdering } from '../../protocols/store/client/local-ordering.ts';
+import { LocalValidators } from '../../protocols/store/group/validators.ts';
+import { CoordinationMachine } from '../../protocols/store/machine/machine.ts';
+import { quotaFor } from '../../protocols/store/quota/quota-declaration.ts';
 import { memoryBytes } from '../../storage/memory-room.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
-import {
-  type Locate,
-  type NameOf,
-  stateMachines,
-  toolsFor,
-  verifyWith,
-  watchDeclaration,
-} from '../wiring/coordination-tools.ts';
+import { type Locate, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,
@@ -47,9 +40,9 @@ export function localCoordination<Custom>(
     onListenerError: assembly.onError,
   });
   // The state does not outlive the process, so the epoch is always 0.
-  const tools = toolsFor(assembly, ordering, { identity, epoch: 0 }, nameOf, locate);
+  const store = storeFor(assembly, ordering, { identity, epoch: 0 }, nameOf, locate);
   const group = localGroupId(identity.id);
-  const parts = coordinationOver(tools, {
+  const parts = coordinationOver(store, {
     validators: new LocalValidators(identity.id, group),
     onUsage: usageLogger(assembly.options.logger, assembly.clock, nameOf),
     status: () => ({
@@ -66,14 +59,14 @@ export function localCoordination<Custom>(
       rival: undefined,
     }),
   });
-  if (machines.length > 0) watchDeclaration(tools, declareMachines(tools, machines));
-  reportLocations(tools);
+  if (machines.length > 0) watchDeclaration(store, declareMachines(store, machines));
+  reportLocations(store);
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
   return {
     ...parts,
     coordination: scoped({ zone: assembly.options.zone, ofCluster: parts.coordination, rng: assembly.rng }),
-    tools,
+    store,
     registryNames,
     async stop() {
       await parts.stop();

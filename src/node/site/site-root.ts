@@ -2,7 +2,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf } from '../../base/catching.ts';
-import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
+import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { groupMemory } from '../files/validator-files.ts';
 

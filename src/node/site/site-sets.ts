@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { continues, idOf } from '../../protocols/coordination/group/definition.ts';
+import { continues, idOf } from '../../protocols/store/group/definition.ts';
 import { replaceWhole } from '../../storage/whole-file.ts';
 import { readClaims } from '../files/claims-file.ts';
 import { validatorFiles } from '../files/validator-files.ts';

@@ -28,7 +28,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
-import { idOf } from '../../protocols/coordination/group/definition.ts';
+import { idOf } from '../../protocols/store/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';

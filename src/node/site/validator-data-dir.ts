@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { idOf } from '../../protocols/coordination/group/definition.ts';
+import { idOf } from '../../protocols/store/group/definition.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import { homeOf } from './site-home.ts';

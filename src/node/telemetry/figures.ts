@@ -4,8 +4,8 @@
  */
 import type { NodeHealth } from '../../base/reporting/finding.ts';
 import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
-import type { ArchiveHealth } from '../../protocols/coordination/coordination.ts';
-import type { StorageUsage } from '../../protocols/coordination/storage/usage.ts';
+import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
+import type { ArchiveHealth } from '../../protocols/store/status.ts';
 import type { MeshStatus } from '../health/status.ts';
 
 export interface Figure {

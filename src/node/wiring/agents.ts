@@ -1,11 +1,8 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
 import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
-import type { OwnedResources } from '../../agents/context.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
-import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
-import type { MeshWorkflows } from '../../agents/workflows/mesh-workflows.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -14,6 +11,9 @@ import type { Membership } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { OwnedResources } from '../../work/owned-resources.ts';
+import type { MeshStreams } from '../../work/streams/mesh-streams.ts';
+import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts

@@ -33,7 +33,7 @@ export function infrastructureOver<Custom>(
   parts: InfrastructureParts,
 ): MeshInfrastructure {
   const { entries, registry, membership, messaging, variables, quotas, onCoordinationLatency, replicationLag } = parts;
-  const tools: InfrastructureTools = {
+  const store: InfrastructureTools = {
     entries,
     clock,
     rng,
@@ -51,16 +51,16 @@ export function infrastructureOver<Custom>(
   });
   return new MeshInfrastructure(
     {
-      breakers: new Breakers(tools, (change) => events.emit('breaker', change)),
+      breakers: new Breakers(store, (change) => events.emit('breaker', change)),
       limiters: new Limiters(
         {
-          ...tools,
+          ...store,
           quotas,
           capacityOf: (node, name) => membership.get(node)?.capacity[name],
         },
         warnOnce(options.logger),
       ),
-      monitors: new Monitors({ ...tools, metrics, onAlert: (alert) => events.emit('alert', alert) }),
+      monitors: new Monitors({ ...store, metrics, onAlert: (alert) => events.emit('alert', alert) }),
       clock,
       onError: (error) => onError(error, "listener of 'infrastructure.onCall'"),
     },

@@ -1,15 +1,17 @@
 /** Assembles the listed primitives: their reducers for a machine, and their clients for a node. */
-import type { CoordinationTools } from './client/tools.ts';
+
+import type { Reducers } from '../store/declare.ts';
+import type { Validators } from '../store/group/validators.ts';
+import { StorageWatch, type StorageWatchParts } from '../store/quota/storage-watch.ts';
+import type { Store } from '../store/store.ts';
 import type { Coordination, PrimitiveMethods } from './coordination.ts';
-import type { Reducers } from './machine/machine.ts';
 import { OrderedBarriers } from './primitives/barrier/ordered-barriers.ts';
 import type { ZoneParts } from './primitives/barrier/zone-relay.ts';
 import * as list from './primitives/list.ts';
 import { NameClaims } from './primitives/names/name-claims.ts';
 import type { ClientParts, Groups, Primitive, ReducerParts } from './primitives/primitive.ts';
 import { OrderedQuotas, type Quotas } from './primitives/quotas/quotas.ts';
-import { StorageWatch, type StorageWatchParts } from './storage/storage-watch.ts';
-import type { Validators } from './validators.ts';
+import { formatMachineName, topicOf } from './primitives/state-machines/reducer.ts';
 
 const primitives: readonly Primitive<object>[] = Object.values(list);
 
@@ -37,20 +39,20 @@ export interface CoordinationParts {
   stop(): Promise<void>;
 }
 
-interface OfGroup extends StorageWatchParts {
+interface OfGroup extends Omit<StorageWatchParts, 'formatTopic'> {
   readonly zone?: ZoneParts;
   readonly validators: Validators;
 }
 
-export function coordinationOver(tools: CoordinationTools, ofGroup: OfGroup): CoordinationParts {
+export function coordinationOver(store: Store, ofGroup: OfGroup): CoordinationParts {
   const { zone, validators, status } = ofGroup;
-  const storage = new StorageWatch(tools, ofGroup);
+  const storage = new StorageWatch(store, { ...ofGroup, formatTopic: topicOf(formatMachineName) });
   const instances = new Map<unknown, unknown>();
   const shared: ClientParts['shared'] = (Client) => {
-    if (!instances.has(Client)) instances.set(Client, new Client(tools, zone));
+    if (!instances.has(Client)) instances.set(Client, new Client(store, zone));
     return instances.get(Client) as InstanceType<typeof Client>;
   };
-  const clients = primitives.map((primitive) => primitive.start({ tools, shared }));
+  const clients = primitives.map((primitive) => primitive.start({ store, shared }));
   return {
     coordination: {
       ...joined(clients.map(({ methods }) => methods)),
@@ -67,8 +69,8 @@ export function coordinationOver(tools: CoordinationTools, ofGroup: OfGroup): Co
     async stop() {
       storage.stop();
       await Promise.all(clients.map((client) => client.stop?.()));
-      tools.sessions.closeIdle();
-      tools.client.stop();
+      store.sessions.closeIdle();
+      store.client.stop();
     },
   };
 }

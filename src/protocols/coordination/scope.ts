@@ -9,7 +9,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
-import { newId } from './client/tools.ts';
+import { newId } from '../store/store.ts';
 import type { Coordination } from './coordination.ts';
 import { scopedMethods } from './primitives.ts';
 

@@ -1,5 +1,5 @@
 /** What documents need from the validators. */
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { OrderingOptions } from '../store/options.ts';
 
 export interface Standing {
   /** Rises with each deletion. A copy of a lower generation is void. */

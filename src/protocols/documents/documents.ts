@@ -2,7 +2,7 @@
 import type { Awareness } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { OrderingOptions } from '../store/options.ts';
 
 /**
  * A `Y.Doc` that the mesh stores and shares. Yjs' own `isSynced`, `whenSynced` and `sync` event say whether it has

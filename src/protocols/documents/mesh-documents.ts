@@ -4,7 +4,7 @@
  */
 import { asError, messageOf, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { OrderingOptions } from '../store/options.ts';
 import type {
   DocumentInfo,
   DocumentProblems,

@@ -5,7 +5,7 @@ import { messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { OrderingOptions } from '../store/options.ts';
 import { type Standing, unavailable } from './archive.ts';
 import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';

@@ -2,7 +2,7 @@
  * Asks the validators about documents. First it reports this node's copies from before agents owned documents, so that
  * no agent adopts one by its name, and takes it along when it is deleted.
  */
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
+import type { OrderingOptions } from '../store/options.ts';
 import type { DocumentArchive, Standing } from './archive.ts';
 
 export class Standings {

@@ -5,9 +5,9 @@
  * (`a/<name>`) that an agreement exists.
  */
 import type { Value } from '../../base/value.ts';
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
 import type { EntryKey } from '../sharing/entry-keys.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
+import type { OrderingOptions } from '../store/options.ts';
 import type { Agreed } from './agreed/agreements.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
 import { readValue } from './contributions.ts';

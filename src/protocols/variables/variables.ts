@@ -11,8 +11,8 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import type { OrderingOptions } from '../coordination/client/ordering.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
+import type { OrderingOptions } from '../store/options.ts';
 import type {
   ChoiceOptions,
   CompositeOptions,

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { DocumentsReducer } from '../../../src/agents/documents/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import type { UpdatesPage } from '../../../src/protocols/documents/archive.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 
 const decoded = (bytes: Uint8Array) => (decodeValue(bytes) as { value: unknown }).value as unknown[];
 

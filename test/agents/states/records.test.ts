@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
-import { recordLeaseMs } from '../../../src/agents/states/commands.ts';
 import type { FencedStore } from '../../../src/agents/states/fenced-store.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import type { TakeOptions } from '../../../src/agents/states/records.ts';
@@ -10,23 +9,24 @@ import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { descend, type Saved, supersede } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
-import { type Fault, SharedOrder, settle } from '../../protocols/coordination/local-tools.ts';
+import { recordLeaseMs } from '../../../src/work/holds.ts';
+import { type Fault, SharedOrder, settle } from '../../protocols/store/local-store.ts';
 import { runs } from '../../simulation/seeds.ts';
 
 function scene() {
   const shared = new SharedOrder([new ArchiveReducer()]);
   const validator = shared.node();
   const node = (identity = createIdentity()) => {
-    const tools = shared.node(identity);
-    const records = new AgentRecords(tools);
+    const store = shared.node(identity);
+    const records = new AgentRecords(store);
     const take = async (id: string, options?: TakeOptions): Promise<FencedStore> => {
       const taking = await records.take(id, 'chat', options);
       if (taking.outcome !== 'taken') throw new Error(taking.outcome);
       return taking.record;
     };
-    const cutOff = () => shared.fail(tools.self, ...Array<Fault>(1_000).fill('before'));
-    const exit = () => validator.client.submit({ kind: 'lost', node: tools.self, epoch: tools.epoch });
-    return { tools, identity, records, take, cutOff, exit };
+    const cutOff = () => shared.fail(store.self, ...Array<Fault>(1_000).fill('before'));
+    const exit = () => validator.client.submit({ kind: 'lost', node: store.self, epoch: store.epoch });
+    return { store, identity, records, take, cutOff, exit };
   };
   const pass = async (ms: number) => {
     await shared.clock.advance(ms);
@@ -49,9 +49,9 @@ it('gives a record to one node at a time, with its input and its last state, how
   expect(await a.records.take('chat/a', 'chat', { onlyIfExists: true })).toEqual({ outcome: 'absent' });
   const first = await a.take('chat/a', { input: 'hello' });
   expect(first.open()).toEqual(['hello', undefined]);
-  expect(await b.records.get('chat/a')).toMatchObject({ node: a.tools.self, bytes: 0, savedAt: undefined });
+  expect(await b.records.get('chat/a')).toMatchObject({ node: a.store.self, bytes: 0, savedAt: undefined });
   for (const { records } of [a, b])
-    expect(await records.take('chat/a', 'chat')).toEqual({ outcome: 'held', node: a.tools.self });
+    expect(await records.take('chat/a', 'chat')).toEqual({ outcome: 'held', node: a.store.self });
   const large = 'x'.repeat(200_000);
   await Promise.all([first.save(1), first.save(large), first.release()]);
   await expect(first.save(2)).rejects.toMatchObject(lost('released'));
@@ -66,7 +66,7 @@ it('a save waits for a quorum as long as the lease lasts, and the agent then is 
   a.cutOff();
   const saving = record.save(1);
   await pass(3_000);
-  shared.heal(a.tools.self);
+  shared.heal(a.store.self);
   await pass(2_000);
   await saving;
   a.cutOff();
@@ -83,7 +83,7 @@ it('frees all records of an exited process at once, and counts losses in a row u
   const ids = Array.from({ length: 450 }, (_, index) => `chat/${1_000 + index}`);
   const [record] = await Promise.all(ids.map((id) => a.take(id)));
   let news = 0;
-  b.tools.client.subscribe(b.records.orphanTopic('chat'), { onEvent: () => news++, onGap: () => undefined });
+  b.store.client.subscribe(b.records.orphanTopic('chat'), { onEvent: () => news++, onGap: () => undefined });
   await a.exit();
   await expect(record?.save(1)).rejects.toMatchObject(lost('expired'));
   expect((await b.take('chat/1449')).losses).toBe(1);
@@ -110,7 +110,7 @@ it('a stop releases all records, and leaves only unfinished ones as orphans', as
 it('a copy of a take that arrives after this and a later release holds nothing', async () => {
   const { shared, a, b, pass } = scene();
   await a.take('chat/other');
-  shared.fail(a.tools.self, 'later');
+  shared.fail(a.store.self, 'later');
   const taking = a.take('chat/a');
   await pass(200);
   await (await taking).release();
@@ -123,7 +123,7 @@ it.each(['an event', 'a renewal', 'a save'])('the holder of a deleted record lea
   const { shared, a, b, pass } = scene();
   const [record, other] = [await a.take('chat/a', { input: 1 }), await a.take('chat/b')];
   await record.save(1);
-  if (how !== 'an event') shared.deafen(a.tools.self);
+  if (how !== 'an event') shared.deafen(a.store.self);
   expect([await b.records.delete('chat/a'), await b.records.delete('chat/a')]).toEqual([true, false]);
   if (how === 'a renewal') await pass(recordLeaseMs / 2);
   if (how === 'a save') await expect(record.save(2)).rejects.toMatchObject(lost('withdrawn'));
@@ -226,13 +226,13 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
         wait: () => pass(recordLeaseMs / 2),
         late: async () => shared.runLate(),
       };
-      if (act === 'take' || act === 'save' || act === 'release') shared.fail(self.tools.self, ...faults);
+      if (act === 'take' || act === 'save' || act === 'release') shared.fail(self.store.self, ...faults);
       const acting = acts[act]().then(
         () => undefined,
         (error) => error,
       );
       await pass(1_000); // Time for three retries.
-      shared.heal(self.tools.self);
+      shared.heal(self.store.self);
       const error = await acting;
       if (error !== undefined && !['GRANT_LOST', 'NO_QUORUM'].includes(error.code)) throw error;
     }

@@ -7,7 +7,7 @@ import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { asDeletion, descend, includes, type Saved } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../src/base/encoding/payload.ts';
-import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 
 const nothing: Saved = { state: undefined, savedAt: 0 };
 const after = (parent: Saved, at: number, isDeletion = false): Saved =>

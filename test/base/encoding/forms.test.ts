@@ -7,9 +7,9 @@ import { decodeAnyForm, decodePayload } from '../../../src/base/encoding/payload
 import { decodeInert } from '../../../src/base/encoding/same-value.ts';
 import { maxDepth, type Value } from '../../../src/base/value.ts';
 import { decodeHelloFrame, encodeHelloFrame } from '../../../src/p2p/admission/handshake.ts';
-import { decodeGroupFrame } from '../../../src/protocols/coordination/group/frames.ts';
 import { decodeFrame } from '../../../src/protocols/messaging/frame-reader.ts';
 import { encodeReply } from '../../../src/protocols/messaging/frames.ts';
+import { decodeGroupFrame } from '../../../src/protocols/store/group/frames.ts';
 import { collidingKeys } from '../../colliding-keys.ts';
 import { anyValue } from '../../values.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Deadline, firstOf, untilAborted, within } from '../../../src/base/runtime/waiting.ts';
-import { ManualClock } from '../../protocols/coordination/local-tools.ts';
+import { ManualClock } from '../../protocols/store/local-store.ts';
 
 const never = new Promise<never>(() => undefined);
 

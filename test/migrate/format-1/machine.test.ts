@@ -7,12 +7,12 @@ import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { endOfFormat1, MigratingMachine } from '../../../src/migrate/format-1/machine.ts';
 import { UpgradingMachine } from '../../../src/migrate/machine.ts';
-import { coordinationParameters } from '../../../src/protocols/coordination/machine/limits.ts';
-import { RulesNotLoadedError } from '../../../src/protocols/coordination/machine/machine.ts';
 import { foundingGroup } from '../../../src/protocols/pbft/group.ts';
 import { makeBatch, type Request } from '../../../src/protocols/pbft/messages.ts';
 import { createReplicated, executeBatch } from '../../../src/protocols/pbft/replicated.ts';
-import { allReducers, declared, Known, Replica, steps } from '../../protocols/coordination/machine/everything.ts';
+import { coordinationParameters } from '../../../src/protocols/store/machine/limits.ts';
+import { RulesNotLoadedError } from '../../../src/protocols/store/machine/machine.ts';
+import { allReducers, declared, Known, Replica, steps } from '../../protocols/store/machine/everything.ts';
 
 function migrating(): Replica {
   const replica = new Replica();

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { UpgradingMachine } from '../../../src/migrate/machine.ts';
 import { inFormat } from '../../../src/migrate/reducers.ts';
-import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/coordination/machine/machine.ts';
-import { allReducers, declared, Known, Replica, steps } from '../../protocols/coordination/machine/everything.ts';
+import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/store/machine/machine.ts';
+import { allReducers, declared, Known, Replica, steps } from '../../protocols/store/machine/everything.ts';
 
 const declaring = (client: number) => ({
   client,

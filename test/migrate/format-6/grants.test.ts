@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { MemoryGrantReducer } from '../../../src/migrate/format-6/grants.ts';
 import { MemoryNumberReducer } from '../../../src/migrate/format-6/numbers.ts';
 import { converters } from '../../../src/migrate/reducers.ts';
-import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import {
   CounterReducer,
   SequenceReducer,
 } from '../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { GrantReducer } from '../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { outcomeOf, traffic } from '../../protocols/coordination/primitives/grants/traffic.ts';
 import { costly, seeds } from '../../simulation/seeds.ts';
 

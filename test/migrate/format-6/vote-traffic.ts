@@ -4,10 +4,10 @@ import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
-import type { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { arrivalBytes, tagOf } from '../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import type { VerifySignature } from '../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import type { CommandContext } from '../../../src/protocols/pbft/application.ts';
+import type { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { node } from '../../protocols/coordination/primitives/proposals/table.ts';
 
 export interface Step {

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { MemoryBarriers } from '../../../src/migrate/format-6/barriers.ts';
 import { MemoryProposals } from '../../../src/migrate/format-6/proposals.ts';
 import { converters } from '../../../src/migrate/reducers.ts';
-import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { BarrierReducer } from '../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { ProposalsReducer } from '../../../src/protocols/coordination/primitives/proposals/reducer.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { costly, seeds } from '../../simulation/seeds.ts';
 import { outcomeOf, traffic, verify } from './vote-traffic.ts';
 

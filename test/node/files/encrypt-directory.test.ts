@@ -7,9 +7,9 @@ import { feedFileHead, feedRecord, readFeedRecords } from '../../../src/crdt/fee
 import { encodeBackup, openBackup } from '../../../src/node/backup/backup-file.ts';
 import { openAdmissionFile } from '../../../src/node/files/admission-file.ts';
 import { openDataDir } from '../../../src/node/files/open-data-dir.ts';
-import { requireCounts } from '../../../src/protocols/coordination/values/counted-chunks.ts';
 import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { openFileLog } from '../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { requireCounts } from '../../../src/protocols/store/values/counted-chunks.ts';
 import { openChunkFile, viewChunkFile } from '../../../src/storage/chunk-file.ts';
 import { salvageChunkFile } from '../../../src/storage/chunk-salvage.ts';
 import type { Cipher } from '../../../src/storage/encryption/cipher.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openValidatorLog } from '../../../src/node/files/validator-files.ts';
-import type { GroupDefinition } from '../../../src/protocols/coordination/group/definition.ts';
+import type { GroupDefinition } from '../../../src/protocols/store/group/definition.ts';
 
 let dataDir: string;
 beforeEach(async () => {

@@ -5,7 +5,7 @@ import type { Value } from '../../../src/base/value.ts';
 import { describeArchive } from '../../../src/control/diagnosis/archive.ts';
 import { ofArchive, watchArchive } from '../../../src/node/health/archive.ts';
 import { figures, type Now } from '../../../src/node/telemetry/figures.ts';
-import type { OrderingStatus } from '../../../src/protocols/coordination/coordination.ts';
+import type { OrderingStatus } from '../../../src/protocols/store/status.ts';
 import { ManualClock } from '../../manual-clock.ts';
 
 const url = 's3://bucket/prod';

@@ -1,6 +1,6 @@
 /** The quota of a group of validators, in virtual time. */
 import { expect, it, vi } from 'vitest';
-import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
+import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { fill, quotaBytes } from './filling.ts';
 

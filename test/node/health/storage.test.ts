@@ -2,7 +2,7 @@
 import { totalmem } from 'node:os';
 import { describe, expect, it } from 'vitest';
 import { createMesh, type Mesh } from '../../../src/index.ts';
-import { quotaFor } from '../../../src/protocols/coordination/storage/quota-declaration.ts';
+import { quotaFor } from '../../../src/protocols/store/quota/quota-declaration.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 import { fill, quotaBytes } from './filling.ts';
 

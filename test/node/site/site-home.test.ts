@@ -10,7 +10,7 @@ import { createMesh } from '../../../src/index.ts';
 import { ensureNodeKey } from '../../../src/node/files/node-key.ts';
 import { groupMemory } from '../../../src/node/files/validator-files.ts';
 import { homeOf } from '../../../src/node/site/site-home.ts';
-import { defineGroup, encodeDefinition } from '../../../src/protocols/coordination/group/definition.ts';
+import { defineGroup, encodeDefinition } from '../../../src/protocols/store/group/definition.ts';
 
 /** A disk that ignores case is one on which other spellings lead to a folder, and are not listed. */
 function unlist(spelling: string) {

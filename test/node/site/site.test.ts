@@ -7,7 +7,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { ensureNodeKey } from '../../../src/node/files/node-key.ts';
 import { groupMemory, ofWholeMesh } from '../../../src/node/files/validator-files.ts';
 import { openSite, type Site } from '../../../src/node/site/site.ts';
-import { defineGroup, encodeDefinition } from '../../../src/protocols/coordination/group/definition.ts';
+import { defineGroup, encodeDefinition } from '../../../src/protocols/store/group/definition.ts';
 import { lockDataDir } from '../../../src/storage/data-dir.ts';
 import { siteIn, stateDirectory } from '../../../src/storage/state-directory.ts';
 

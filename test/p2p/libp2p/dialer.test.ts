@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Emitter } from '../../../src/base/runtime/emitter.ts';
 import { Dialer } from '../../../src/p2p/libp2p/dialer.ts';
-import { ManualClock } from '../../protocols/coordination/local-tools.ts';
+import { ManualClock } from '../../protocols/store/local-store.ts';
 
 it.each(['during the hello', 'before the hello'])('ends a dial whose time runs out %s', async (when) => {
   const clock = new ManualClock();

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { DeferredRequests } from '../../../src/p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../src/p2p/limits/inbound-budget.ts';
-import { ManualClock } from '../../protocols/coordination/local-tools.ts';
+import { ManualClock } from '../../protocols/store/local-store.ts';
 
 const [busy, other] = ['busy', 'other'] as [NodeId, NodeId];
 

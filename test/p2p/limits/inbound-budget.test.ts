@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { InboundBudget } from '../../../src/p2p/limits/inbound-budget.ts';
-import { ManualClock } from '../../protocols/coordination/local-tools.ts';
+import { ManualClock } from '../../protocols/store/local-store.ts';
 
 const peer = (name: string): NodeId => name as NodeId;
 

@@ -17,7 +17,7 @@ import {
 import type { Invocation } from '../../../src/protocols/messaging/invocation.ts';
 import { Mailbox } from '../../../src/protocols/messaging/mailbox.ts';
 import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
-import { ManualClock } from '../coordination/local-tools.ts';
+import { ManualClock } from '../store/local-store.ts';
 import { MemoryCluster, type MemoryNode } from './harness.ts';
 
 const limit = 1_000_000;

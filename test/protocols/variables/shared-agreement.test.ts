@@ -5,7 +5,7 @@ import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms
 import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { MapAgreements } from '../../../src/protocols/variables/agreed/map-agreements.ts';
 import { Fleet, type FleetNode } from '../../simulation/variables/fleet.ts';
-import { SharedOrder, settle } from '../coordination/local-tools.ts';
+import { SharedOrder, settle } from '../store/local-store.ts';
 
 const options = { min: 0, max: 100, default: 10 } as const;
 

@@ -2,7 +2,6 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadCron } from '../../../src/agents/schedules/calendar.ts';
 import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
 import { version } from '../../../src/base/version.ts';
 import { loadMigrations } from '../../../src/migrate/reducers.ts';
@@ -22,6 +21,7 @@ import { openChunkFile } from '../../../src/storage/chunk-file.ts';
 import type { ChunkStore } from '../../../src/storage/chunk-store.ts';
 import type { LogFiles } from '../../../src/storage/log-files.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
+import { loadCron } from '../../../src/work/schedules/calendar.ts';
 
 export class NodesOnDisk implements AsyncDisposable {
   readonly world = new SimulatedWorld({ seed: 1, delay: () => 1 });

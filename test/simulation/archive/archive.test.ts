@@ -3,12 +3,7 @@ import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
-import {
-  decodeEntry,
-  nameIn,
-  type SignedEntry,
-  signEntry,
-} from '../../../src/protocols/coordination/archive/format.ts';
+import { decodeEntry, nameIn, type SignedEntry, signEntry } from '../../../src/protocols/store/archive/format.ts';
 import type { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 import { seeds } from '../seeds.ts';
 import { archivedMesh, frozen, restored } from './archived-mesh.ts';

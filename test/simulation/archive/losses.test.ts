@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../../src/index.ts';
-import { groupKey, snapshotKey } from '../../../src/protocols/coordination/archive/format.ts';
-import { defineGroup, encodeDefinition, idOf } from '../../../src/protocols/coordination/group/definition.ts';
+import { groupKey, snapshotKey } from '../../../src/protocols/store/archive/format.ts';
+import { defineGroup, encodeDefinition, idOf } from '../../../src/protocols/store/group/definition.ts';
 import { archivedMesh, frozen, restored } from './archived-mesh.ts';
 
 const large = (seed: number) => seededRng(seed).bytes(40_000);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { pause, seededRng } from '../../../src/base/runtime/clock.ts';
 import { chooseGroup, groupsIn } from '../../../src/node/backup/archived-groups.ts';
 import { promote } from '../../../src/node/backup/claims.ts';
-import { headKey } from '../../../src/protocols/coordination/archive/head.ts';
+import { headKey } from '../../../src/protocols/store/archive/head.ts';
 import { costly, seeds } from '../seeds.ts';
 import { type Container, Containers } from './containers.ts';
 

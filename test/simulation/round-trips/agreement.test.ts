@@ -1,9 +1,9 @@
 /** What one command costs the validators. The table in docs/protocol/pbft.md gives the same counts. */
 import { expect, test, vi } from 'vitest';
-import { pbftProtocol } from '../../../src/protocols/coordination/group/traffic.ts';
 import { CounterReducer } from '../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { SignatureVerifier } from '../../../src/protocols/pbft/driver/verifier.ts';
-import { clientOf, type GroupNode, GroupWorld } from '../../protocols/coordination/group/group-world.ts';
+import { pbftProtocol } from '../../../src/protocols/store/group/traffic.ts';
+import { clientOf, type GroupNode, GroupWorld } from '../../protocols/store/group/group-world.ts';
 import { count } from './count.ts';
 
 const hopMs = 1;

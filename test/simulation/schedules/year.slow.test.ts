@@ -4,23 +4,23 @@
  * commands arrive up to 40 days late; and all of them are down for days.
  */
 import { expect, test } from 'vitest';
-import { loadCron } from '../../../src/agents/schedules/calendar.ts';
-import { ScheduleDriver } from '../../../src/agents/schedules/driver.ts';
-import { MeshSchedules } from '../../../src/agents/schedules/mesh-schedules.ts';
-import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import { decodePayload } from '../../../src/base/encoding/payload.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { type Clock, seededRng } from '../../../src/base/runtime/clock.ts';
 import { tickOf } from '../../../src/index.ts';
-import { isExpected } from '../../../src/protocols/coordination/client/client.ts';
-import type { Ordering } from '../../../src/protocols/coordination/client/ordering.ts';
 import { changesOf } from '../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { OrderedTasks } from '../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
-import { reducers } from '../../agents/schedules/rig.ts';
+import { isExpected } from '../../../src/protocols/store/client/client.ts';
+import type { Ordering } from '../../../src/protocols/store/client/ordering.ts';
+import { loadCron } from '../../../src/work/schedules/calendar.ts';
+import { ScheduleDriver } from '../../../src/work/schedules/driver.ts';
+import { MeshSchedules } from '../../../src/work/schedules/mesh-schedules.ts';
+import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
-import { ManualClock, SharedOrder, toolsOver } from '../../protocols/coordination/local-tools.ts';
+import { ManualClock, SharedOrder, toolsOver } from '../../protocols/store/local-store.ts';
+import { reducers } from '../../work/schedules/rig.ts';
 import { costly, seeds } from '../seeds.ts';
 
 const minuteMs = 60_000;
@@ -183,11 +183,11 @@ class World {
       wallNow: () => this.clock.wallNow(),
       after: (ms, fire) => this.clock.after(ms, () => life.state !== 'dead' && fire()),
     };
-    const tools = { ...toolsOver(this.#orderingOf(index, life, new Set()), identity, clock), onError };
+    const store = { ...toolsOver(this.#orderingOf(index, life, new Set()), identity, clock), onError };
     const validators = this.#identities.map(({ id }) => id);
     const driver = new ScheduleDriver({
-      tools,
-      coordination: new OrderedTasks(tools),
+      store,
+      coordination: new OrderedTasks(store),
       messaging: { call: async (_agent, _message, options) => this.#see(options?.idempotencyKey as string) as never },
       // Nobody notices that another has failed.
       status: () => ({ validators, present: validators }),
@@ -195,13 +195,13 @@ class World {
     });
     life.end = () => {
       driver.stop();
-      tools.client.stop();
+      store.client.stop();
     };
     driver.update();
     // Like a program that is deployed anew each month.
     const input = new Date(this.clock.wallNow()).getUTCMonth();
     for (const [name, definition] of Object.entries(definitions)) {
-      new MeshSchedules(tools).set(name, { ...definition, input }).catch(onError);
+      new MeshSchedules(store).set(name, { ...definition, input }).catch(onError);
     }
     this.#recover();
   }

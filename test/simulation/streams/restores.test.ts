@@ -1,20 +1,20 @@
 /** Streams whose validators go back to a backup, while their readers and writers live on. */
 import { expect, it } from 'vitest';
-import { MeshStreams } from '../../../src/agents/streams/mesh-streams.ts';
-import { StreamsReducer } from '../../../src/agents/streams/reducer.ts';
-import type { Stream } from '../../../src/agents/streams/streams.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { outcomeOf } from '../../agents/workflows/waiting.ts';
-import { SharedOrder } from '../../protocols/coordination/local-tools.ts';
+import { MeshStreams } from '../../../src/work/streams/mesh-streams.ts';
+import { StreamsReducer } from '../../../src/work/streams/reducer.ts';
+import type { Stream } from '../../../src/work/streams/streams.ts';
+import { SharedOrder } from '../../protocols/store/local-store.ts';
+import { outcomeOf } from '../../work/workflows/waiting.ts';
 import { seeds } from '../seeds.ts';
 
 function scene() {
   const shared = new SharedOrder([new StreamsReducer()]);
   const grant = { token: 1, held: true, signal: new AbortController().signal, assertHeld() {}, async release() {} };
   const node = () => {
-    const tools = shared.node();
+    const store = shared.node();
     const coordination = { election: () => ({ campaign: async () => Object.assign(grant, { held: true }) }) } as never;
-    return { id: tools.self, streams: new MeshStreams({ tools, coordination, defer: queueMicrotask }) };
+    return { id: store.self, streams: new MeshStreams({ store, coordination, defer: queueMicrotask }) };
   };
   const pass = async (ms: number) => {
     await shared.clock.advance(ms);

@@ -2,11 +2,11 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
-import { GroupValidators } from '../../../src/protocols/coordination/group/group-validators.ts';
-import { statusOf } from '../../../src/protocols/coordination/group/status.ts';
-import { wakesProtocol } from '../../../src/protocols/coordination/values/frames.ts';
-import { FakeArchive } from '../../protocols/coordination/values/fake-archive.ts';
-import { joined, noise } from '../../protocols/coordination/values/samples.ts';
+import { GroupValidators } from '../../../src/protocols/store/group/group-validators.ts';
+import { statusOf } from '../../../src/protocols/store/group/status.ts';
+import { wakesProtocol } from '../../../src/protocols/store/values/frames.ts';
+import { FakeArchive } from '../../protocols/store/values/fake-archive.ts';
+import { joined, noise } from '../../protocols/store/values/samples.ts';
 import { mapAt, Scene } from './scene.ts';
 
 const value = noise(100_000, 1);

@@ -2,11 +2,11 @@
 import { expect, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { ofStorage } from '../../../src/node/health/storage.ts';
-import { GroupValidators } from '../../../src/protocols/coordination/group/group-validators.ts';
-import { statusOf } from '../../../src/protocols/coordination/group/status.ts';
-import { coordinationParameters } from '../../../src/protocols/coordination/machine/limits.ts';
+import { GroupValidators } from '../../../src/protocols/store/group/group-validators.ts';
+import { statusOf } from '../../../src/protocols/store/group/status.ts';
+import { coordinationParameters } from '../../../src/protocols/store/machine/limits.ts';
 import { hashOf } from '../../../src/storage/chunk-store.ts';
-import { noise } from '../../protocols/coordination/values/samples.ts';
+import { noise } from '../../protocols/store/values/samples.ts';
 import { mapAt, Scene } from './scene.ts';
 
 type Three = [NodeId, NodeId, NodeId];

@@ -5,19 +5,10 @@ import { encodeLarge } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { PeerChannels } from '../../../src/p2p/channels/peer-channels.ts';
 import { ChunkExchange } from '../../../src/p2p/chunks/chunk-exchange.ts';
-import {
-  decodePushFrame,
-  encodeChunks,
-  pushFrameBytes,
-} from '../../../src/protocols/coordination/values/push-frames.ts';
-import {
-  maxStagedBytes,
-  maxStagedPerPeer,
-  Staging,
-  stagedMs,
-} from '../../../src/protocols/coordination/values/staging.ts';
+import { decodePushFrame, encodeChunks, pushFrameBytes } from '../../../src/protocols/store/values/push-frames.ts';
+import { maxStagedBytes, maxStagedPerPeer, Staging, stagedMs } from '../../../src/protocols/store/values/staging.ts';
 import { hashOf } from '../../../src/storage/chunk-store.ts';
-import { cutNow, joined, noise } from '../../protocols/coordination/values/samples.ts';
+import { cutNow, joined, noise } from '../../protocols/store/values/samples.ts';
 import { mapAt, Scene } from './scene.ts';
 
 /** The first saves open the channels, and measure them. */

@@ -12,18 +12,18 @@ import { encodeLarge } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
-import { isRetryable } from '../../../src/protocols/coordination/client/client.ts';
-import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
-import { coordinationParameters } from '../../../src/protocols/coordination/machine/limits.ts';
-import { reservationMs } from '../../../src/protocols/coordination/machine/values-reducer.ts';
 import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
-import { shapeOf } from '../../../src/protocols/coordination/values/chunk-tree.ts';
-import { assemble } from '../../../src/protocols/coordination/values/tree-walk.ts';
 import { quorum } from '../../../src/protocols/pbft/quorum.ts';
+import { isRetryable } from '../../../src/protocols/store/client/client.ts';
+import { coordinationParameters } from '../../../src/protocols/store/machine/limits.ts';
+import { reservationMs } from '../../../src/protocols/store/machine/values-reducer.ts';
+import type { Store } from '../../../src/protocols/store/store.ts';
+import { shapeOf } from '../../../src/protocols/store/values/chunk-tree.ts';
+import { assemble } from '../../../src/protocols/store/values/tree-walk.ts';
 import { hashOf } from '../../../src/storage/chunk-store.ts';
-import { clientOf, type GroupNode, GroupWorld } from '../../protocols/coordination/group/group-world.ts';
-import { cutNow, from, same } from '../../protocols/coordination/values/samples.ts';
+import { clientOf, type GroupNode, GroupWorld } from '../../protocols/store/group/group-world.ts';
+import { cutNow, from, same } from '../../protocols/store/values/samples.ts';
 import { FaultyDisk } from '../pbft/stores/disk.ts';
 
 export interface SceneOptions {
@@ -36,8 +36,7 @@ export interface SceneOptions {
   readonly delayMs?: number;
 }
 
-export const mapAt = (node: GroupNode) =>
-  atomsOver({ client: clientOf(node) } as CoordinationTools).map<Uint8Array>('m');
+export const mapAt = (node: GroupNode) => atomsOver({ client: clientOf(node) } as Store).map<Uint8Array>('m');
 
 export class Scene implements Disposable {
   readonly group: GroupWorld;

@@ -2,10 +2,10 @@ import { expect, test, vi } from 'vitest';
 import { encodeLarge } from '../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { GroupValidators } from '../../../src/protocols/coordination/group/group-validators.ts';
-import { statusOf } from '../../../src/protocols/coordination/group/status.ts';
-import { clientOf } from '../../protocols/coordination/group/group-world.ts';
-import { cutNow, joined, noise } from '../../protocols/coordination/values/samples.ts';
+import { GroupValidators } from '../../../src/protocols/store/group/group-validators.ts';
+import { statusOf } from '../../../src/protocols/store/group/status.ts';
+import { clientOf } from '../../protocols/store/group/group-world.ts';
+import { cutNow, joined, noise } from '../../protocols/store/values/samples.ts';
 import { seeds, size } from '../seeds.ts';
 import { mapAt, Scene } from './scene.ts';
 

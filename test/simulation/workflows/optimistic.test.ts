@@ -1,9 +1,9 @@
 /** Optimistic runs whose owners are killed and cut off. Each step returns something new, so a lost result shows. */
 import { expect, it } from 'vitest';
-import { maxUnstored } from '../../../src/agents/workflows/optimism.ts';
 import { durable, type Flow, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { Scene } from '../../agents/workflows/scene.ts';
+import { maxUnstored } from '../../../src/work/workflows/optimism.ts';
+import { Scene } from '../../work/workflows/scene.ts';
 import { costly, seeds } from '../seeds.ts';
 
 const optimistic = { optimistic: true };

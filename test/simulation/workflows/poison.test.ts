@@ -1,8 +1,8 @@
 /** Runs that end their processes in all kinds of places, beside runs that do not, and crashes that no run causes. */
 import { expect, it } from 'vitest';
-import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { pause, seededRng } from '../../../src/base/runtime/clock.ts';
-import { type Code, Scene } from '../../agents/workflows/scene.ts';
+import type { Flow } from '../../../src/work/workflows/calls.ts';
+import { type Code, Scene } from '../../work/workflows/scene.ts';
 import { costly, seeds } from '../seeds.ts';
 
 interface Tools {

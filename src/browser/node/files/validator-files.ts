@@ -2,8 +2,8 @@
 
 import { QuorateError } from '../../../base/errors.ts';
 import type { ValidatorFiles } from '../../../node/files/validator-files.ts';
-import { idOf } from '../../../protocols/coordination/group/definition.ts';
 import { createMemoryLog, openFileLog } from '../../../protocols/pbft/driver/write-ahead-log.ts';
+import { idOf } from '../../../protocols/store/group/definition.ts';
 import { openChunkFile, removeChunkFile } from '../../../storage/chunk-file.ts';
 import { MemoryChunkStore } from '../../../storage/chunk-store.ts';
 import { read, write } from '../../indexed-db.ts';

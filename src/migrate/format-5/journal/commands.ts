@@ -1,7 +1,7 @@
 /** Commands, queries and replies of the workflow journal. */
 import * as v from 'valibot';
-import { maxNameLength, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
-import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { maxNameLength, maxValueBytes } from '../../../protocols/store/machine/limits.ts';
+import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/store/machine/shapes.ts';
 
 /** Maximum number of calls in one run: steps, sleeps, waits and child runs. */
 export const maxCalls = 10_000;

@@ -1,17 +1,17 @@
 /** Takes over the journals of format 5. */
 import * as v from 'valibot';
-import { lease, newWorker } from '../../../agents/workflows/journal/attendance.ts';
-import type { Change } from '../../../agents/workflows/journal/change.ts';
-import { entryRow, type WholeEntry } from '../../../agents/workflows/journal/commands.ts';
-import { add } from '../../../agents/workflows/journal/entries.ts';
-import { changing } from '../../../agents/workflows/journal/reducer.ts';
-import { keep } from '../../../agents/workflows/journal/retention.ts';
-import { newRun, payerOf } from '../../../agents/workflows/journal/run.ts';
-import { buffer } from '../../../agents/workflows/journal/signals.ts';
-import { children, part } from '../../../agents/workflows/journal/tables.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Converter } from '../../../protocols/coordination/machine/row-reducer.ts';
-import { bytes, knownNode, row, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import type { Converter } from '../../../protocols/store/machine/row-reducer.ts';
+import { bytes, knownNode, row, whole } from '../../../protocols/store/machine/shapes.ts';
+import { lease, newWorker } from '../../../work/workflows/journal/attendance.ts';
+import type { Change } from '../../../work/workflows/journal/change.ts';
+import { entryRow, type WholeEntry } from '../../../work/workflows/journal/commands.ts';
+import { add } from '../../../work/workflows/journal/entries.ts';
+import { changing } from '../../../work/workflows/journal/reducer.ts';
+import { keep } from '../../../work/workflows/journal/retention.ts';
+import { newRun, payerOf } from '../../../work/workflows/journal/run.ts';
+import { buffer } from '../../../work/workflows/journal/signals.ts';
+import { children, part } from '../../../work/workflows/journal/tables.ts';
 
 const serves = v.array(v.strictTuple([v.string(), v.number(), v.number(), v.optional(v.number())]));
 const signalRow = row({ name: v.string(), node: knownNode, value: v.optional(bytes()) });

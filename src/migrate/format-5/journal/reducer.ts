@@ -17,16 +17,11 @@ import { byKey } from '../../../base/collections/sorted.ts';
 import { decodePayload } from '../../../base/encoding/payload.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import {
-  type Answer,
-  type CommandContext,
-  type Context,
-  done,
-} from '../../../protocols/coordination/machine/context.ts';
-import { maxThings } from '../../../protocols/coordination/machine/limits.ts';
-import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
-import { Room } from '../../../protocols/coordination/machine/room.ts';
-import { bytes, knownNode, row, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../../protocols/store/machine/context.ts';
+import { maxThings } from '../../../protocols/store/machine/limits.ts';
+import type { Reducer } from '../../../protocols/store/machine/reducer.ts';
+import { Room } from '../../../protocols/store/machine/room.ts';
+import { bytes, knownNode, row, whole } from '../../../protocols/store/machine/shapes.ts';
 import {
   type Entry,
   entryRow,

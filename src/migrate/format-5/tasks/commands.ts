@@ -1,8 +1,8 @@
 /** Commands, queries and stored records of the tasks reducer. */
 import * as v from 'valibot';
 import { decodePayload } from '../../../base/encoding/payload.ts';
-import { maxLeaseMs, maxValueBytes, minLeaseMs } from '../../../protocols/coordination/machine/limits.ts';
-import { bytes, integer, knownNode, name, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { maxLeaseMs, maxValueBytes, minLeaseMs } from '../../../protocols/store/machine/limits.ts';
+import { bytes, integer, knownNode, name, trace, whole } from '../../../protocols/store/machine/shapes.ts';
 
 /** Maximum encoded size of a progress note or of an answer to a question. */
 const maxNoteBytes = 4_096;

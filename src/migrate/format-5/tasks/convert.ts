@@ -1,8 +1,6 @@
 /** Turns the tasks of format 5, which were one value in the snapshot, into rows. */
 import * as v from 'valibot';
 import type { Value } from '../../../base/value.ts';
-import type { Converter } from '../../../protocols/coordination/machine/row-reducer.ts';
-import { knownNode } from '../../../protocols/coordination/machine/shapes.ts';
 import { holder, type TaskRecord, taskRecord } from '../../../protocols/coordination/primitives/tasks/commands.ts';
 import { noteSent } from '../../../protocols/coordination/primitives/tasks/deduplication.ts';
 import { dependOn } from '../../../protocols/coordination/primitives/tasks/dependencies.ts';
@@ -10,6 +8,8 @@ import { withQuestion } from '../../../protocols/coordination/primitives/tasks/q
 import { TaskStore } from '../../../protocols/coordination/primitives/tasks/store.ts';
 import { newTask } from '../../../protocols/coordination/primitives/tasks/task.ts';
 import { addWaiter } from '../../../protocols/coordination/primitives/tasks/workers.ts';
+import type { Converter } from '../../../protocols/store/machine/row-reducer.ts';
+import { knownNode } from '../../../protocols/store/machine/shapes.ts';
 
 const format5 = v.strictObject({
   /** Each task comes after its dependencies. */

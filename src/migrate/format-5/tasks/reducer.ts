@@ -1,12 +1,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import {
-  type Answer,
-  type CommandContext,
-  type Context,
-  done,
-} from '../../../protocols/coordination/machine/context.ts';
-import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../../protocols/store/machine/context.ts';
+import type { Reducer } from '../../../protocols/store/machine/reducer.ts';
 import {
   type Cause,
   type CommandOf,

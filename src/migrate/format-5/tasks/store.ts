@@ -6,8 +6,8 @@ import * as v from 'valibot';
 import { Sorted } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { Room } from '../../../protocols/coordination/machine/room.ts';
-import { knownNode, name, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { Room } from '../../../protocols/store/machine/room.ts';
+import { knownNode, name, whole } from '../../../protocols/store/machine/shapes.ts';
 import {
   type Holder,
   type NewTaskCommand,

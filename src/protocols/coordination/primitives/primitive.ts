@@ -1,9 +1,10 @@
 /** What a coordination primitive consists of. Each folder here defines one in its `primitive.ts`. */
-import type { Route, ScopeRule, Zoning } from '../client/scope-rules.ts';
-import type { CoordinationTools } from '../client/tools.ts';
-import type { Reducers } from '../machine/machine.ts';
+
+import type { Reducers } from '../../store/declare.ts';
+import type { Store } from '../../store/store.ts';
 import type { VerifySignature } from './barrier/reducer.ts';
 import type { ZoneParts } from './barrier/zone-relay.ts';
+import type { Route, ScopeRule, Zoning } from './scope-rules.ts';
 import type { AnyStateMachine } from './state-machines/state-machines.ts';
 
 /** A primitive that adds `Methods` to `Coordination`. The published types show nothing else of it. */
@@ -27,9 +28,9 @@ export interface ReducerParts {
 
 /** @internal */
 export interface ClientParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   /** Returns the group's one instance of a class, for a client that other primitives or the node use too. */
-  shared<Client>(of: new (tools: CoordinationTools, zone?: ZoneParts) => Client): Client;
+  shared<Client>(of: new (store: Store, zone?: ZoneParts) => Client): Client;
 }
 
 /** @internal */

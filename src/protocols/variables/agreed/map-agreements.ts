@@ -13,9 +13,9 @@ import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
 import type { Value } from '../../../base/value.ts';
-import { isRetryable } from '../../coordination/client/client.ts';
-import type { OrderingOptions } from '../../coordination/client/ordering.ts';
 import type { Atoms, MapChange, StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
+import type { OrderingOptions } from '../../store/options.ts';
+import { isRetryable } from '../../store/store.ts';
 import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry } from './agreements.ts';
 
 export const agreementsMap = 'quorate/variables';

@@ -1,8 +1,8 @@
 /** The compiler checks most of this: each `@ts-expect-error` fails `npm run types` if its line is accepted. */
 import { expect, it } from 'vitest';
-import { defineRefusals } from '../../../../src/protocols/coordination/client/refusals.ts';
-import { byName, byPrefix, handleByName } from '../../../../src/protocols/coordination/client/scope-rules.ts';
 import { definePrimitive } from '../../../../src/protocols/coordination/primitives/primitive.ts';
+import { byName, byPrefix, handleByName } from '../../../../src/protocols/coordination/primitives/scope-rules.ts';
+import { defineRefusals } from '../../../../src/protocols/store/client/refusals.ts';
 
 interface Notes {
   read(name: string, options?: { readonly scope?: 'zone' }): Promise<string>;

@@ -11,8 +11,8 @@ import { limiterConfig } from '../../../../src/protocols/infrastructure/limiter/
 import { Limiters } from '../../../../src/protocols/infrastructure/limiter/limiters.ts';
 import type { LimitersTools } from '../../../../src/protocols/infrastructure/tools.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
-import { ManualClock, rethrow, SharedOrder } from '../../coordination/local-tools.ts';
-import { allReducers } from '../../coordination/machine/everything.ts';
+import { ManualClock, rethrow, SharedOrder } from '../../store/local-store.ts';
+import { allReducers } from '../../store/machine/everything.ts';
 
 const hour = 3_600_000;
 

@@ -13,7 +13,7 @@ import { quotaSizing } from '../../../../src/protocols/infrastructure/limiter/qu
 import type { LimitersTools } from '../../../../src/protocols/infrastructure/tools.ts';
 import type { AttemptInfo } from '../../../../src/protocols/messaging/call-policy.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
-import { ManualClock, rethrow, SharedOrder, settle } from '../../coordination/local-tools.ts';
+import { ManualClock, rethrow, SharedOrder, settle } from '../../store/local-store.ts';
 
 function local(more: Partial<LimitersTools> = {}, clock = new ManualClock()) {
   const entries = new LocalEntries({ self: 'me' as NodeId, zone: 'z', nameOf: String, onError: rethrow });
@@ -309,10 +309,10 @@ describe('strict', () => {
 
   test('who waits is served from the quotas, and told when there is no quorum', async () => {
     const order = new SharedOrder([new QuotasReducer()]);
-    const tools = order.node();
+    const store = order.node();
     const reported: unknown[] = [];
     const { limiters } = local(
-      { quotas: new OrderedQuotas(tools), onError: (error) => reported.push(error) },
+      { quotas: new OrderedQuotas(store), onError: (error) => reported.push(error) },
       order.clock,
     );
     const limiter = limiters.rateLimiter(options);
@@ -321,7 +321,7 @@ describe('strict', () => {
     await all;
     expect(limiter.status().admitted).toBe(50);
     await order.clock.advance(3_000);
-    order.fail(tools.self, 'before');
+    order.fail(store.self, 'before');
     await expect(limiter.acquire()).rejects.toMatchObject({ code: 'NO_QUORUM' });
     expect(reported).toHaveLength(1);
     await order.clock.advance(1_000);
@@ -402,7 +402,7 @@ describe('a total', () => {
   function twoNodes() {
     const order = new SharedOrder([new TotalsReducer()]);
     const [one, two] = [order.node(), order.node()];
-    const on = (tools: typeof one) => local({ quotas: new OrderedQuotas(tools) }, order.clock).limiters;
+    const on = (store: typeof one) => local({ quotas: new OrderedQuotas(store) }, order.clock).limiters;
     return { order, one, limiters: [on(one), on(two)] as const };
   }
 

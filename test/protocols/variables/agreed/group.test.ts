@@ -5,8 +5,8 @@ import { MapReducer } from '../../../../src/protocols/coordination/primitives/at
 import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import type { Agreed, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
-import { type GroupNode, GroupWorld } from '../../coordination/group/group-world.ts';
-import { rethrow, toolsOver } from '../../coordination/local-tools.ts';
+import { type GroupNode, GroupWorld } from '../../store/group/group-world.ts';
+import { rethrow, toolsOver } from '../../store/local-store.ts';
 
 const definition = { version: 1, digest: 'd' };
 

@@ -7,7 +7,7 @@ import { MapReducer } from '../../../../src/protocols/coordination/primitives/at
 import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import type { Agreed, AgreementListener, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { agreementsMap, MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
-import { localNode, type ManualClock, SharedOrder, settle, type TestTools } from '../../coordination/local-tools.ts';
+import { localNode, type ManualClock, SharedOrder, settle, type TestStore } from '../../store/local-store.ts';
 
 const definition = { version: 1, digest: 'd' };
 
@@ -21,12 +21,12 @@ class Node {
   commands = 0;
   beforeSubmit: () => Promise<void> = async () => undefined;
 
-  constructor(tools: TestTools) {
-    const { clock } = tools;
-    this.self = tools.self;
+  constructor(store: TestStore) {
+    const { clock } = store;
+    this.self = store.self;
     this.#hlc = new HybridClock(() => clock.wallNow());
-    const atoms = atomsOver(tools);
-    const { ordering } = tools;
+    const atoms = atomsOver(store);
+    const { ordering } = store;
     const submit = ordering.submit.bind(ordering);
     ordering.submit = async (...given) => {
       this.commands += 1;
@@ -61,8 +61,8 @@ class Node {
 }
 
 const alone = (): { node: Node; clock: ManualClock } => {
-  const { tools, clock } = localNode([new MapReducer()]);
-  return { node: new Node(tools), clock };
+  const { store, clock } = localNode([new MapReducer()]);
+  return { node: new Node(store), clock };
 };
 
 const shared = (count: number): { order: SharedOrder; nodes: Node[] } => {

@@ -9,4 +9,4 @@ export { ownAddress, unanswered } from '../../../../src/p2p/network-errors.ts';
 export type { SimulatedProcess } from '../../../../src/p2p/simulated/medium.ts';
 export { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
 export { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
-export { coordinationParameters } from '../../../../src/protocols/coordination/machine/limits.ts';
+export { coordinationParameters } from '../../../../src/protocols/store/machine/limits.ts';

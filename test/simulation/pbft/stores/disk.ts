@@ -1,7 +1,7 @@
 /** The stores of one simulated node, on a disk that is slow, loses what was not flushed, fills up and decays. */
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { Clock, Rng } from '../../../../src/base/runtime/clock.ts';
-import type { StoreFiles, StoreName } from '../../../../src/protocols/coordination/group/state/stores.ts';
+import type { StoreFiles, StoreName } from '../../../../src/protocols/store/group/state/stores.ts';
 import { type ChunkStore, isHash, MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
 import { unusable } from '../../../../src/storage/whole-file.ts';
 import { type Changes, WriteBehindStore } from '../../../../src/storage/write-behind.ts';

@@ -12,10 +12,10 @@ import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { type Rng, seededRng } from '../../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
-import { coordinationParameters } from '../../../../src/protocols/coordination/machine/limits.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { coordinationParameters } from '../../../../src/protocols/store/machine/limits.ts';
 import { pagesOf } from '../../../../src/storage/tree/stored-pages.ts';
-import { clientOf, type GroupNode, GroupWorld } from '../../../protocols/coordination/group/group-world.ts';
+import { clientOf, type GroupNode, GroupWorld } from '../../../protocols/store/group/group-world.ts';
 import { FaultyDisk } from './disk.ts';
 
 export interface SceneOptions {

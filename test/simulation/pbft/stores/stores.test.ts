@@ -1,7 +1,7 @@
 /** Agreement with the state in stores: crashes at every write, damage, full disks, and peers that serve wrong pages. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import { GroupValidators } from '../../../../src/protocols/coordination/group/group-validators.ts';
+import { GroupValidators } from '../../../../src/protocols/store/group/group-validators.ts';
 import { seeds } from '../../seeds.ts';
 import { damages } from './disk.ts';
 import { Scene } from './scene.ts';

@@ -6,7 +6,7 @@
  * may have taken place, or may still.
  */
 import type { Value } from '../../../../base/value.ts';
-import type { InScope, OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import type { InScope, OrderingOptions, ReadOptions } from '../../../store/options.ts';
 
 export interface Atoms {
   /** Returns the sequence with this name, which starts at 1. Names have 1 to 256 characters. */

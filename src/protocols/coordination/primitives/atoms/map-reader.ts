@@ -1,9 +1,9 @@
 /** Reads entries with their values. A large value may be replaced while it is loaded; its entry is then read again. */
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import { isReleased, parseReply } from '../../client/answers.ts';
-import type { CommandClient } from '../../client/client.ts';
-import type { ReadOptions } from '../../client/ordering.ts';
+import type { ReadOptions } from '../../../store/options.ts';
+import type { CommandClient } from '../../../store/store.ts';
+import { isReleased, parseReply } from '../../../store/store.ts';
 import type { MapEntry } from './atoms.ts';
 import { type MapPage, storedSchema } from './map-reducer.ts';
 import { accepted } from './refusals.ts';

@@ -5,12 +5,20 @@
 
 import * as v from 'valibot';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import type { Features } from '../../machine/formats.ts';
-import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
-import type { QuotaClass, RowCommandContext, RowReducer } from '../../machine/row-reducer.ts';
-import { type RowReader, table } from '../../machine/rows.ts';
-import { bytes, integer, isStoredValue, name, whole } from '../../machine/shapes.ts';
+import type { Features, QuotaClass, RowCommandContext, RowReducer } from '../../../store/declare.ts';
+import {
+  type Answer,
+  bytes,
+  done,
+  integer,
+  isStoredValue,
+  maxNameLength,
+  maxValueBytes,
+  name,
+  type RowReader,
+  table,
+  whole,
+} from '../../../store/declare.ts';
 import { refused } from './refusals.ts';
 
 /** The most entries in one page. */

@@ -1,10 +1,19 @@
 /** Sequences and counters: named numbers that always stay within the safe integers. */
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import type { QuotaClass, RowCommandContext, RowReducer } from '../../machine/row-reducer.ts';
-import { type Payer, type RowReader, type Rows, type Table, table } from '../../machine/rows.ts';
-import { integer, name, whole } from '../../machine/shapes.ts';
+import type { QuotaClass, RowCommandContext, RowReducer } from '../../../store/declare.ts';
+import {
+  type Answer,
+  done,
+  integer,
+  name,
+  type Payer,
+  type RowReader,
+  type Rows,
+  type Table,
+  table,
+  whole,
+} from '../../../store/declare.ts';
 import { refused } from './refusals.ts';
 
 /** The most numbers that one call can reserve. */

@@ -6,14 +6,18 @@ import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
-import { parseReply } from '../../client/answers.ts';
-import { checkNames, orderingOptions, readArguments, readOptions, signalArguments } from '../../client/arguments.ts';
-import type { CommandClient } from '../../client/client.ts';
-import type { OrderingOptions, ReadOptions, Sent } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
-import { maxNameLength } from '../../machine/limits.ts';
-import { integer } from '../../machine/shapes.ts';
+import type { Answer } from '../../../store/declare.ts';
+import { integer, maxNameLength } from '../../../store/declare.ts';
+import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
+import type { CommandClient, Sent, Store } from '../../../store/store.ts';
+import {
+  checkNames,
+  orderingOptions,
+  parseReply,
+  readArguments,
+  readOptions,
+  signalArguments,
+} from '../../../store/store.ts';
 import type { Atoms, Counter, StrongMap, WatchOptions } from './atoms.ts';
 import { MapReader } from './map-reader.ts';
 import { conflictSchema, maxPageEntries, pageSchema } from './map-reducer.ts';
@@ -53,7 +57,7 @@ const watchArguments = v.object({
   ...signalArguments.entries,
 });
 
-export function atomsOver({ client }: CoordinationTools): Atoms {
+export function atomsOver({ client }: Store): Atoms {
   return {
     sequence(name) {
       checkNames({ name });

@@ -2,8 +2,8 @@
 import { checked } from '../../../../base/checks/arguments.ts';
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
-import { type ErrorMessages, parseReply } from '../../client/answers.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import { type ErrorMessages, parseReply } from '../../../store/store.ts';
 import type { AuctionOptions, AuctionState, AuctionTerms, Bidder } from './auctions.ts';
 import { type AuctionConfig, configSchema } from './config.ts';
 import { maxDurationMs } from './limits.ts';

@@ -7,8 +7,8 @@
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import type { InScope, OrderingOptions } from '../../client/ordering.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import type { InScope, OrderingOptions } from '../../../store/options.ts';
 
 export interface Auctions {
   /**

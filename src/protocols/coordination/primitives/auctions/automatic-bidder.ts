@@ -2,8 +2,8 @@
 import * as v from 'valibot';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { AgentId } from '../../../../base/value.ts';
-import { type Following, isRetryable } from '../../client/client.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { type Following, isRetryable } from '../../../store/store.ts';
 import { stateFrom } from './answers.ts';
 import type { AuctionSummary, BidAnswer, Bidder } from './auctions.ts';
 import { topics } from './commands.ts';
@@ -18,7 +18,7 @@ const rereadMs = 10_000;
 const openedSchema = v.object({ id: v.string() });
 
 export interface AutomaticBidderParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly revealer: Revealer;
   readonly list: (signal: AbortSignal) => Promise<readonly AuctionSummary[]>;
   readonly agent: AgentId;
@@ -34,7 +34,7 @@ export class AutomaticBidder {
 
   constructor(parts: AutomaticBidderParts) {
     this.#parts = parts;
-    const { client, self, onError } = parts.tools;
+    const { client, self, onError } = parts.store;
     this.#following = client.follow({
       topics: parts.open ? [topics.invited(self), topics.open] : [topics.invited(self)],
       everyMs: rereadMs,
@@ -81,7 +81,7 @@ class Participation {
     this.#parts = parts;
     this.#id = id;
     this.#onEnd = onEnd;
-    this.#stopFollowing = followAuction(parts.tools, id, undefined, {
+    this.#stopFollowing = followAuction(parts.store, id, undefined, {
       onView: (view) => void this.#onView(view),
       onEnd: (error) => {
         // An auction that was evicted before it was read has simply ended.
@@ -98,11 +98,11 @@ class Participation {
   }
 
   async #onView(view: AuctionView): Promise<void> {
-    const { tools, revealer } = this.#parts;
+    const { store, revealer } = this.#parts;
     this.#newest = view;
     const mayBid = this.#mayBid(view);
     // Creating the handle also reveals the bids of an earlier process of this node.
-    if (mayBid) this.#handle ??= new AuctionHandle(tools, revealer, view);
+    if (mayBid) this.#handle ??= new AuctionHandle(store, revealer, view);
     if (!mayBid || view.phase !== 'bidding') {
       this.#out = true;
       this.#over.abort(new Error('Bidding is over.'));
@@ -123,7 +123,7 @@ class Participation {
   }
 
   #isMe({ agent, node }: Bidder): boolean {
-    return agent === this.#parts.agent && node === this.#parts.tools.self;
+    return agent === this.#parts.agent && node === this.#parts.store.self;
   }
 
   #next(): AuctionView | undefined {
@@ -159,6 +159,6 @@ class Participation {
   }
 
   #report(error: unknown): void {
-    this.#parts.tools.onError(error, `bidder '${this.#parts.agent}' in auction '${this.#id}'`);
+    this.#parts.store.onError(error, `bidder '${this.#parts.agent}' in auction '${this.#id}'`);
   }
 }

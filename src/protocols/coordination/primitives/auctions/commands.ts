@@ -1,6 +1,6 @@
 /** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
 import * as v from 'valibot';
-import { bytesOf, node, whole } from '../../machine/shapes.ts';
+import { bytesOf, node, whole } from '../../../store/declare.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';
 
 export const idSchema = agentSchema;

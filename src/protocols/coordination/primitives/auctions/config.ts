@@ -1,8 +1,8 @@
 /** The config of an auction (`terms` on the wire and for users), its validation, durations and prices. */
 import * as v from 'valibot';
 import { wholeFrom } from '../../../../base/checks/arguments.ts';
-import { namesIn } from '../../client/arguments.ts';
-import { bytes, node } from '../../machine/shapes.ts';
+import { bytes, node } from '../../../store/declare.ts';
+import { namesIn } from '../../../store/store.ts';
 import { maxBidders, maxDurationMs, maxNamesBytes, maxResourceBytes, maxSteps, minStepMs } from './limits.ts';
 
 const amountText = 'must be a whole number of the smallest unit, 0 or more';

@@ -5,11 +5,10 @@ import { checkCall } from '../../../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import { parseReply } from '../../client/answers.ts';
-import { orderingArguments, orderingOptions, signalArguments } from '../../client/arguments.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { orderingArguments, orderingOptions, parseReply, signalArguments } from '../../../store/store.ts';
 import { errorMessages, publicTerms, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionResult, AuctionState, AuctionTerms, BidOptions, BidReceipt } from './auctions.ts';
 import { topics } from './commands.ts';
@@ -26,7 +25,7 @@ const closedSchema = v.object({ opening: v.number(), result: resultSchema });
 export class AuctionHandle implements Auction {
   readonly id: string;
   readonly terms: AuctionTerms;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #revealer: Revealer;
   /** `opening` distinguishes the auction from an earlier one with the same id. */
   readonly #auction: { readonly id: string; readonly opening: number };
@@ -34,14 +33,14 @@ export class AuctionHandle implements Auction {
   /** The number of each agent's last commitment made through this handle. */
   readonly #numbers = new Map<string, number>();
 
-  constructor(tools: CoordinationTools, revealer: Revealer, view: AuctionView) {
+  constructor(store: Store, revealer: Revealer, view: AuctionView) {
     this.id = view.id;
     this.terms = publicTerms(view.terms);
-    this.#tools = tools;
+    this.#store = store;
     this.#revealer = revealer;
     this.#auction = { id: view.id, opening: view.opening };
     this.#longestMs = longestMs(view.terms);
-    const own = view.bids.some(({ node, amount }) => node === tools.self && amount === undefined);
+    const own = view.bids.some(({ node, amount }) => node === store.self && amount === undefined);
     if (own && view.phase !== 'closed') revealer.watch(this.#auction);
   }
 
@@ -52,13 +51,13 @@ export class AuctionHandle implements Auction {
     const { mechanism } = this.terms;
     const isOpen = mechanism === 'english' || mechanism === 'dutch';
     const taken = await (isOpen ? this.#bidOpenly(as, amount, options) : this.#commit(as, offered, options));
-    return { agent: as, node: this.#tools.self, amount: taken };
+    return { agent: as, node: this.#store.self, amount: taken };
   }
 
   async result(options: OrderingOptions = {}): Promise<AuctionResult> {
     checkCall('result', orderingArguments, options);
-    const { signal, timeoutMs = this.#longestMs + this.#tools.timeoutMs } = options;
-    return this.#tools.client.until<AuctionResult>({
+    const { signal, timeoutMs = this.#longestMs + this.#store.timeoutMs } = options;
+    return this.#store.client.until<AuctionResult>({
       topic: topics.auction(this.id),
       fromEvent: (payload) => {
         const closed = v.safeParse(closedSchema, payload);
@@ -80,14 +79,14 @@ export class AuctionHandle implements Auction {
 
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterable<AuctionState> {
     checkCall('watch', signalArguments, options);
-    this.#tools.client.assertRunning();
+    this.#store.client.assertRunning();
     return closable(options.signal, (over) => this.#watch(over));
   }
 
   async *#watch(signal: AbortSignal): AsyncGenerator<AuctionState, void> {
     const shown = ({ phase, endsAt, minimum, bids }: AuctionView): string =>
       JSON.stringify([phase, endsAt, minimum, bids]);
-    const views = this.#tools.client.watch<AuctionView>({
+    const views = this.#store.client.watch<AuctionView>({
       topic: topics.auction(this.id),
       read: (over) => this.#inspect(over),
       isNews: (view, last) => shown(view) !== shown(last),
@@ -101,17 +100,17 @@ export class AuctionHandle implements Auction {
 
   async certificate(options: OrderingOptions = {}): Promise<Certificate> {
     checkCall('certificate', orderingArguments, options);
-    return this.#tools.client.certify({ kind: 'auction.inspect', ...this.#auction }, options);
+    return this.#store.client.certify({ kind: 'auction.inspect', ...this.#auction }, options);
   }
 
   async #bidOpenly(agent: string, amount: number, options: OrderingOptions): Promise<number> {
     const command = { kind: 'auction.bid', ...this.#auction, agent, amount };
-    return parseReply(takenSchema, accepted(await this.#tools.client.repeat(command, options), errorMessages)).amount;
+    return parseReply(takenSchema, accepted(await this.#store.client.repeat(command, options), errorMessages)).amount;
   }
 
   /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */
   async #commit(agent: string, amount: number, options: OrderingOptions): Promise<number> {
-    const { rng, sign, clock, self } = this.#tools;
+    const { rng, sign, clock, self } = this.#store;
     // Start watching first, so that the bid is revealed even if the reply is lost.
     this.#revealer.watch(this.#auction);
     const binding = { ...this.#auction, agent, node: self };
@@ -123,7 +122,7 @@ export class AuctionHandle implements Auction {
       const number = Math.max(Math.floor(clock.wallNow()), (this.#numbers.get(agent) ?? 0) + 1);
       this.#numbers.set(agent, number);
       try {
-        accepted(await this.#tools.client.repeat({ ...command, number }, options), errorMessages);
+        accepted(await this.#store.client.repeat({ ...command, number }, options), errorMessages);
         return amount;
       } catch (error) {
         // An earlier process or another handle of this node used a higher number. Retry above it.
@@ -136,14 +135,14 @@ export class AuctionHandle implements Auction {
 
   async #inspect(signal: AbortSignal): Promise<AuctionView> {
     const query = { kind: 'auction.inspect', ...this.#auction };
-    return viewFrom(await this.#tools.client.query(query, { signal }));
+    return viewFrom(await this.#store.client.query(query, { signal }));
   }
 
   /** Throws `NOT_PERMITTED` unless the agent bids from this node. */
   #requireHere(agent: string): void {
-    const { self } = this.#tools;
+    const { self } = this.#store;
     const named = this.terms.bidders?.find((bidder) => bidder.agent === agent);
-    const node = this.terms.bidders === undefined ? this.#tools.locate(agent)?.node : named?.node;
+    const node = this.terms.bidders === undefined ? this.#store.locate(agent)?.node : named?.node;
     if (node === self) return;
     const reason = this.terms.bidders === undefined ? 'lives-elsewhere' : 'not-invited';
     throw refusalError({ code: 'NOT_PERMITTED', data: { reason, id: this.id, agent } }, errorMessages);

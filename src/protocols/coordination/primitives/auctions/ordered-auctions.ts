@@ -5,9 +5,8 @@ import { refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import type { AgentId } from '../../../../base/value.ts';
-import { namesIn, orderingArguments } from '../../client/arguments.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
@@ -39,27 +38,27 @@ const pageSchema = v.array(
 );
 
 export class OrderedAuctions implements Auctions {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #revealer: Revealer;
   /** Bidders run in this asynchronous context, and not in that of the call that changed the auction. */
   readonly #context = new OwnContext();
   readonly #bidders = new Set<AutomaticBidder>();
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
-    this.#revealer = new Revealer(tools);
+  constructor(store: Store) {
+    this.#store = store;
+    this.#revealer = new Revealer(store);
   }
 
   async auction(options: AuctionOptions): Promise<Auction> {
     refuseUnknown('auction', options, auctionNames);
-    const { id = newId(this.#tools), bidders } = options;
+    const { id = newId(this.#store), bidders } = options;
     requireId(id);
     const terms = configFrom(
       options,
       bidders?.map((agent) => this.#locate(agent)),
     );
     const { signal, timeoutMs } = options;
-    const view = viewFrom(await this.#tools.client.repeat({ kind: 'auction.open', id, terms }, { signal, timeoutMs }));
+    const view = viewFrom(await this.#store.client.repeat({ kind: 'auction.open', id, terms }, { signal, timeoutMs }));
     return this.#handle(view);
   }
 
@@ -81,9 +80,9 @@ export class OrderedAuctions implements Auctions {
   bidder(agent: AgentId, answer: BidAnswer, options: { readonly open?: boolean } = {}): () => void {
     const { open } = checkCall('bidder', bidderArguments, options, { agent, answer });
     const bidder = new AutomaticBidder({
-      tools: this.#tools,
+      store: this.#store,
       revealer: this.#revealer,
-      list: (signal) => this.#list({ node: this.#tools.self }, { signal }),
+      list: (signal) => this.#list({ node: this.#store.self }, { signal }),
       agent,
       answer: (auction, question) => this.#context.run(answer, undefined, auction, question),
       open,
@@ -102,12 +101,12 @@ export class OrderedAuctions implements Auctions {
   }
 
   #handle(view: AuctionView): Auction {
-    return new AuctionHandle(this.#tools, this.#revealer, view);
+    return new AuctionHandle(this.#store, this.#revealer, view);
   }
 
   async #view(id: string, options: OrderingOptions): Promise<AuctionView> {
     requireId(id);
-    return viewFrom(await this.#tools.client.query({ kind: 'auction.inspect', id }, options));
+    return viewFrom(await this.#store.client.query({ kind: 'auction.inspect', id }, options));
   }
 
   async #list(which: { readonly node?: string }, options: OrderingOptions): Promise<AuctionSummary[]> {
@@ -115,14 +114,14 @@ export class OrderedAuctions implements Auctions {
     const next = (page: v.InferOutput<typeof pageSchema>): number | undefined =>
       page.length < pageSize ? undefined : page.at(-1)?.opening;
     const found: AuctionSummary[] = [];
-    for await (const page of this.#tools.client.pages(query, pageSchema, next, options)) {
+    for await (const page of this.#store.client.pages(query, pageSchema, next, options)) {
       found.push(...page.map(({ opening: _, ...summary }) => summary));
     }
     return found;
   }
 
   #locate(agent: AgentId): Bidder {
-    const node = this.#tools.locate(agent)?.node;
+    const node = this.#store.locate(agent)?.node;
     if (node !== undefined) return { agent, node };
     const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
     throw new QuorateError('NOT_FOUND', message, { agent });

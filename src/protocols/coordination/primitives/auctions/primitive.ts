@@ -1,5 +1,5 @@
-import { byId, byName, byPrefix, inEveryScope } from '../../client/scope-rules.ts';
 import { definePrimitive } from '../primitive.ts';
+import { byId, byName, byPrefix, inEveryScope } from '../scope-rules.ts';
 import type { Auctions } from './auctions.ts';
 import { OrderedAuctions } from './ordered-auctions.ts';
 import { AuctionReducer } from './reducer.ts';
@@ -7,6 +7,6 @@ import { AuctionReducer } from './reducer.ts';
 /** Auctions, and agents that bid by themselves. */
 export const auctions = definePrimitive<Auctions, OrderedAuctions>({
   reducers: () => [new AuctionReducer()],
-  client: ({ tools }) => new OrderedAuctions(tools),
+  client: ({ store }) => new OrderedAuctions(store),
   scopes: { auction: byId, joinAuction: byName, inspectAuction: byName, openAuctions: byPrefix, bidder: inEveryScope },
 });

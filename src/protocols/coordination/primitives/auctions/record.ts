@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { bytes, node, whole as wholeFrom } from '../../machine/shapes.ts';
+import { bytes, node, whole as wholeFrom } from '../../../store/declare.ts';
 import type { Bidder, BidReceipt } from './auctions.ts';
 import { idSchema } from './commands.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';

@@ -16,8 +16,8 @@ import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
-import type { Reducer } from '../../machine/reducer.ts';
+import type { Reducer } from '../../../store/declare.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../../store/declare.ts';
 import {
   type AuctionCommand,
   type AuctionQuery,

@@ -1,5 +1,5 @@
 /** The refusals of auctions, and their wording. */
-import { defineRefusals } from '../../client/refusals.ts';
+import { defineRefusals } from '../../../store/store.ts';
 
 export const { accepted, refusalError, refused, tooMany } = defineRefusals({
   limits: {

@@ -3,9 +3,8 @@
  * the encrypted amounts are in the ordered state.
  */
 import * as v from 'valibot';
-import { parseReply } from '../../client/answers.ts';
-import { isRetryable } from '../../client/client.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { isRetryable, parseReply } from '../../../store/store.ts';
 import { errorMessages, viewFrom } from './answers.ts';
 import { topics } from './commands.ts';
 import type { AuctionView } from './record.ts';
@@ -17,18 +16,18 @@ const sealedSchema = v.array(
 );
 
 export class Revealer {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   /** For each followed auction, by its `opening`, the function that stops following it. */
   readonly #following = new Map<number, () => void>();
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
+  constructor(store: Store) {
+    this.#store = store;
   }
 
   watch({ id, opening }: { readonly id: string; readonly opening: number }): void {
     if (this.#following.has(opening)) return;
     let revealing = false;
-    const stop = followAuction(this.#tools, id, opening, {
+    const stop = followAuction(this.#store, id, opening, {
       onView: (view) => {
         if (view.phase !== 'revealing' || revealing) return;
         revealing = true; // One attempt at a time. A failed attempt is retried after the next read.
@@ -38,7 +37,7 @@ export class Revealer {
       },
       onEnd: (error) => {
         this.#following.delete(opening);
-        if (error !== undefined) this.#tools.onError(error, `revealing in auction '${id}'`);
+        if (error !== undefined) this.#store.onError(error, `revealing in auction '${id}'`);
       },
     });
     this.#following.set(opening, stop);
@@ -50,14 +49,14 @@ export class Revealer {
   }
 
   async #reveal({ id, opening, bids }: AuctionView): Promise<void> {
-    const { client, self } = this.#tools;
+    const { client, self } = this.#store;
     if (!bids.some(({ node, amount }) => node === self && amount === undefined)) return;
     try {
       const answer = await client.query({ kind: 'auction.sealed', id, opening, node: self });
       const own = parseReply(sealedSchema, accepted(answer, errorMessages));
       await Promise.all(own.map((bid) => this.#revealOne(id, opening, bid)));
     } catch (error) {
-      if (!isRetryable(error)) this.#tools.onError(error, `revealing in auction '${id}'`);
+      if (!isRetryable(error)) this.#store.onError(error, `revealing in auction '${id}'`);
     }
   }
 
@@ -66,7 +65,7 @@ export class Revealer {
     opening: number,
     { agent, commitment, sealed }: v.InferOutput<typeof sealedSchema>[number],
   ): Promise<void> {
-    const { client, self, sign } = this.#tools;
+    const { client, self, sign } = this.#store;
     const opened = unsealBid(sign, { id, opening, agent, node: self }, sealed, commitment);
     // Another program with this node's key sealed the bid differently, so it cannot be decrypted here.
     if (opened === undefined) return;
@@ -85,7 +84,7 @@ interface AuctionListener {
  * Follows the auction `id`, restricted to `opening` if given. Returns a function that stops without calling `onEnd`.
  */
 export function followAuction(
-  { client }: CoordinationTools,
+  { client }: Store,
   id: string,
   opening: number | undefined,
   listener: AuctionListener,

@@ -4,8 +4,8 @@ import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { Backoff } from '../../../../base/runtime/backoff.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools, KnownAgent } from '../../client/tools.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { KnownAgent, Store } from '../../../store/store.ts';
 import { type GenerationRef, tagOf } from './commands.ts';
 import { type BarrierConfig, shareOf } from './config.ts';
 import type { GroupClient } from './group-client.ts';
@@ -24,7 +24,7 @@ export class BarrierView {
   /** The renewal interval of an arrival, in milliseconds. It is a third of the lease, to tolerate lost renewals. */
   readonly renewMs: number;
   readonly #group: GroupClient;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #seen = new Set<string>();
   #epoch = 0;
   #generation = 0;
@@ -39,12 +39,12 @@ export class BarrierView {
   #watchers = 0;
   #watching: AbortController | undefined;
 
-  constructor(id: string, config: BarrierConfig, group: GroupClient, tools: CoordinationTools) {
+  constructor(id: string, config: BarrierConfig, group: GroupClient, store: Store) {
     this.id = id;
     this.config = config;
     this.renewMs = Math.floor(config.leaseMs / 3);
     this.#group = group;
-    this.#tools = tools;
+    this.#store = store;
   }
 
   get at(): GenerationRef {
@@ -57,12 +57,12 @@ export class BarrierView {
 
   /** An estimate of the agreed time. It does not depend on this node's wall clock. */
   get time(): number {
-    return Math.floor(this.#tools.clock.now() + this.#timeOffset);
+    return Math.floor(this.#store.clock.now() + this.#timeOffset);
   }
 
   /** Corrects the estimate in the background, at most once in each renewal interval. */
   checkTime(): void {
-    const { clock, onError } = this.#tools;
+    const { clock, onError } = this.#store;
     if (clock.now() < this.#nextTimeCheck) return;
     this.#nextTimeCheck = clock.now() + this.renewMs;
     this.reopen({}).catch((error: unknown) => {
@@ -76,7 +76,7 @@ export class BarrierView {
     const tags = locations.map((node) => (node === undefined ? '' : tagOf(node)));
     const { epoch, nonce, generation, time, disputed } = await this.#group.open(this.id, this.config, tags, options);
     if (epoch < this.#epoch) return;
-    this.#timeOffset = time - this.#tools.clock.now();
+    this.#timeOffset = time - this.#store.clock.now();
     // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
     const accepted = this.#registrations().map((one, index) => (one?.node === locations[index] ? one : undefined));
     this.#agreed = disputed === 0 ? accepted : [];
@@ -89,7 +89,7 @@ export class BarrierView {
 
   /** Waits until the validators have the same location as the local registry for each participant that it knows. */
   async agreeOnLocations(signal: AbortSignal): Promise<void> {
-    const { client, clock, rng } = this.#tools;
+    const { client, clock, rng } = this.#store;
     const backoff = new Backoff(rng, firstPauseMs, longestPauseMs);
     while (!this.isAgreed) {
       await client.retry((within) => this.reopen(within), { signal, withinMs: Number.POSITIVE_INFINITY });
@@ -122,11 +122,11 @@ export class BarrierView {
   async #watch(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
-        await pause(this.#tools.clock, watchMs, signal);
+        await pause(this.#store.clock, watchMs, signal);
         await this.agreeOnLocations(signal);
       } catch (error) {
         // The participants learn from their own commands what is wrong with the validators.
-        if (!signal.aborted && !(error instanceof QuorateError)) this.#tools.onError(error, 'watching a barrier');
+        if (!signal.aborted && !(error instanceof QuorateError)) this.#store.onError(error, 'watching a barrier');
       }
     }
   }
@@ -138,7 +138,7 @@ export class BarrierView {
 
   #registrations(): (Registration | undefined)[] {
     const { who } = this.config;
-    return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)) : [];
+    return who.kind === 'list' ? who.agents.map((agent) => this.#store.locate(agent)) : [];
   }
 
   begin(generation: number): void {
@@ -154,7 +154,7 @@ export class BarrierView {
     const { who } = this.config;
     if (who.kind !== 'list') return [];
     return who.agents.filter((agent) => {
-      if (this.#tools.locate(agent) === undefined) return this.#seen.has(agent);
+      if (this.#store.locate(agent) === undefined) return this.#seen.has(agent);
       this.#seen.add(agent);
       return false;
     });
@@ -162,13 +162,13 @@ export class BarrierView {
 
   own(self: NodeId): string[] {
     const { who } = this.config;
-    return who.kind === 'list' ? who.agents.filter((agent) => this.#tools.locate(agent)?.node === self) : [];
+    return who.kind === 'list' ? who.agents.filter((agent) => this.#store.locate(agent)?.node === self) : [];
   }
 
   /** Returns the number of participants expected from a zone, or 0 if that is unknown. */
   shareOf(zone: string): number {
     const { who } = this.config;
-    if (who.kind === 'list') return who.agents.filter((agent) => this.#tools.locate(agent)?.zone === zone).length;
+    if (who.kind === 'list') return who.agents.filter((agent) => this.#store.locate(agent)?.zone === zone).length;
     return shareOf(who, zone) ?? 0;
   }
 }

@@ -1,6 +1,6 @@
 /** The public interface of barriers: no participant continues until all have arrived. */
 import type { AgentId } from '../../../../base/value.ts';
-import type { InScope, OrderingOptions } from '../../client/ordering.ts';
+import type { InScope, OrderingOptions } from '../../../store/options.ts';
 
 /**
  * What happens to a generation when a participant is lost.

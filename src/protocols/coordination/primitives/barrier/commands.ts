@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { Writer } from '../../../../base/encoding/byte-fields.ts';
-import { bytesOf, node, whole } from '../../machine/shapes.ts';
+import { bytesOf, node, whole } from '../../../store/declare.ts';
 import { configSchema, maxParticipants, nameSchema } from './config.ts';
 
 /** Maximum number of arrivals in one command. Each costs every replica one signature check. */

@@ -3,8 +3,7 @@ import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { byKey } from '../../../../base/collections/sorted.ts';
 import { QuorateError } from '../../../../base/errors.ts';
-import { maxNameLength } from '../../machine/limits.ts';
-import { whole } from '../../machine/shapes.ts';
+import { maxNameLength, whole } from '../../../store/declare.ts';
 import type { BarrierOptions } from './barrier.ts';
 
 /**

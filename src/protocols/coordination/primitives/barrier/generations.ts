@@ -15,7 +15,7 @@
 import { hash } from 'node:crypto';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
 import { type GenerationRef, type Outcome, participantOf, tagOf } from './commands.ts';
 import { type BarrierConfig, type ExpectedParticipants, expectedOf } from './config.ts';
 import type { LocationReport } from './locations.ts';

@@ -1,12 +1,11 @@
 /** A typed client for the barrier commands and queries of the validators. */
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import { parseReply } from '../../client/answers.ts';
-import type { Sent } from '../../client/client.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Sent, Store } from '../../../store/store.ts';
+import { parseReply } from '../../../store/store.ts';
 import type { MutableCounters } from './barrier.ts';
 import {
   type Announcement,
@@ -90,11 +89,11 @@ const errorMessages = {
 };
 
 export class GroupClient {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #counters: MutableCounters;
 
-  constructor(tools: CoordinationTools, counters: MutableCounters) {
-    this.#tools = tools;
+  constructor(store: Store, counters: MutableCounters) {
+    this.#store = store;
     this.#counters = counters;
   }
 
@@ -104,7 +103,7 @@ export class GroupClient {
     locations: readonly string[],
     options: OrderingOptions,
   ): Promise<v.InferOutput<typeof openedSchema>> {
-    const nonce = this.#tools.rng.bytes(16);
+    const nonce = this.#store.rng.bytes(16);
     const answer = await this.#submit({ kind: 'barrier.open', id, terms: config, nonce, homes: locations }, options);
     return parseReply(openedSchema, accepted(answer, errorMessages));
   }
@@ -116,7 +115,7 @@ export class GroupClient {
     const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);
     if (!answer.ok && answer.code === 'NOT_FOUND') return { state: 'unknown-barrier' };
     const isElsewhere = !answer.ok && answer.data['reason'] === 'lives-elsewhere';
-    if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-location' };
+    if (isElsewhere && this.#store.locate(arrival.as)?.node === this.#store.self) return { state: 'other-location' };
     if (!answer.ok && answer.code === 'CONFLICT') {
       const { generation, attempt, reason } = answer.data;
       if (reason === 'homes') return { state: 'other-location' };
@@ -158,28 +157,28 @@ export class GroupClient {
   async counted(at: GenerationRef): Promise<Counted | undefined> {
     this.#counters.toGroup += 1;
     try {
-      const answer = await this.#tools.client.query({ kind: 'barrier.counted', at });
+      const answer = await this.#store.client.query({ kind: 'barrier.counted', at });
       return parseReply(v.optional(countedSchema), accepted(answer, errorMessages));
     } catch (error) {
-      if (!(error instanceof QuorateError)) this.#tools.onError(error, 'asking how a barrier ended');
+      if (!(error instanceof QuorateError)) this.#store.onError(error, 'asking how a barrier ended');
       return undefined;
     }
   }
 
   async status(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof statusSchema> | undefined> {
     this.#counters.toGroup += 1;
-    const answer = await this.#tools.client.query({ kind: 'barrier.status', id }, options);
+    const answer = await this.#store.client.query({ kind: 'barrier.status', id }, options);
     return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, errorMessages));
   }
 
   certify(at: GenerationRef): Promise<Certificate> {
     this.#counters.toGroup += 1;
-    return this.#tools.client.certify({ kind: 'barrier.counted', at });
+    return this.#store.client.certify({ kind: 'barrier.counted', at });
   }
 
   /** Subscribes to the outcomes of a barrier. Calls `onGap` when an event may have been missed. */
   subscribe(id: string, { onEnd, onGap }: { onEnd(ended: Announcement): void; onGap(): void }): () => void {
-    return this.#tools.client.subscribe(topicOf(id), {
+    return this.#store.client.subscribe(topicOf(id), {
       onEvent: (payload) => {
         const checked = v.safeParse(announcementSchema, payload);
         if (checked.success) onEnd(checked.output);
@@ -196,7 +195,7 @@ export class GroupClient {
 
   #submit(command: Sent, options: OrderingOptions): Promise<Answer> {
     this.#counters.toGroup += 1;
-    return this.#tools.client.submit(command, options);
+    return this.#store.client.submit(command, options);
   }
 }
 

@@ -1,12 +1,12 @@
 /** A validator's part in disputes about the locations of participants (`locations.ts`). */
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { isExpected } from '../../client/client.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { isExpected } from '../../../store/store.ts';
 import { disputeSchema, disputeTopic, tagOf } from './commands.ts';
 
 /** Answers disputes from the local registry, until the returned function is called. */
-export function reportLocations({ client, locate, onError }: CoordinationTools): () => void {
+export function reportLocations({ client, locate, onError }: Store): () => void {
   /** One answer at a time for each disputing node, so that none can flood the validators or crowd out the others. */
   const answering = new Set<NodeId>();
   return client.subscribe(disputeTopic, {

@@ -16,7 +16,7 @@
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxFaulty } from '../../../pbft/quorum.ts';
-import type { Context } from '../../machine/context.ts';
+import type { Context } from '../../../store/declare.ts';
 
 /** How long a report counts, in milliseconds. Nodes repeat a dispute every second, and so the validators report anew. */
 const reportMs = 10_000;

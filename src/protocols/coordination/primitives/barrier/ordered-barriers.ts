@@ -6,9 +6,9 @@ import { checkCall } from '../../../../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
-import { orderingArguments, orderingOptions } from '../../client/arguments.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { orderingArguments, orderingOptions } from '../../../store/store.ts';
 import type {
   ArriveOptions,
   Barrier,
@@ -48,7 +48,7 @@ export class OrderedBarriers implements Barriers {
     relayCommands: 0,
     refused: 0,
   };
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #group: GroupClient;
   readonly #relay: ZoneRelay | undefined;
   /** The name and barrier of each participant that is waiting in this process. */
@@ -56,11 +56,11 @@ export class OrderedBarriers implements Barriers {
   readonly #stopping = new AbortController();
   #attempt = 0;
 
-  constructor(tools: CoordinationTools, zone?: ZoneParts) {
+  constructor(store: Store, zone?: ZoneParts) {
     const { counters } = this;
-    this.#tools = tools;
-    this.#group = new GroupClient(tools, counters);
-    this.#relay = zone && new ZoneRelay({ ...zone, tools, group: this.#group, counters });
+    this.#store = store;
+    this.#group = new GroupClient(store, counters);
+    this.#relay = zone && new ZoneRelay({ ...zone, store, group: this.#group, counters });
   }
 
   async barrier(options: BarrierOptions): Promise<Barrier> {
@@ -68,7 +68,7 @@ export class OrderedBarriers implements Barriers {
     const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
-    const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#tools);
+    const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#store);
     known.vanished(); // Records which agents are registered now.
     await known.reopen(how);
     return {
@@ -98,7 +98,7 @@ export class OrderedBarriers implements Barriers {
     this.#waiting.add(key);
     try {
       const waiter = new BarrierWaiter({
-        tools: this.#tools,
+        store: this.#store,
         group: this.#group,
         barrier,
         zone: barrier.config.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
@@ -107,14 +107,14 @@ export class OrderedBarriers implements Barriers {
         counters: this.counters,
         stopping: this.#stopping.signal,
       });
-      return passageOf(barrier, await waiter.run(this.#tools.client.timeoutOf(options.timeoutMs), options.signal));
+      return passageOf(barrier, await waiter.run(this.#store.client.timeoutOf(options.timeoutMs), options.signal));
     } finally {
       this.#waiting.delete(key);
     }
   }
 
   #nameFor(barrier: BarrierView, as: string | undefined): string {
-    const { self } = this.#tools;
+    const { self } = this.#store;
     const { who } = barrier.config;
     if (as === undefined) {
       if (who.kind !== 'list') return self;
@@ -124,11 +124,11 @@ export class OrderedBarriers implements Barriers {
       throw invalidName(barrier, `${why} on this node`);
     }
     if (!v.is(nameSchema, as)) throw invalidName(barrier, 'a name has 1 to 256 characters');
-    const location = who.kind === 'list' ? this.#tools.locate(as)?.node : undefined;
+    const location = who.kind === 'list' ? this.#store.locate(as)?.node : undefined;
     if (location === undefined || location === self) return as;
     throw new QuorateError(
       'NOT_PERMITTED',
-      `'${as}' lives on ${this.#tools.nameOf(location)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
+      `'${as}' lives on ${this.#store.nameOf(location)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
       { id: barrier.id, agent: as, node: location, reason: 'lives-elsewhere' },
     );
   }
@@ -138,7 +138,7 @@ export class OrderedBarriers implements Barriers {
    * back, the validators reply with the number to exceed.
    */
   #nextAttempt(above: number): number {
-    this.#attempt = Math.max(this.#attempt + 1, above + 1, Math.floor(this.#tools.clock.wallNow()));
+    this.#attempt = Math.max(this.#attempt + 1, above + 1, Math.floor(this.#store.clock.wallNow()));
     return this.#attempt;
   }
 

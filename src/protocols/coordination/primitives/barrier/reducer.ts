@@ -1,9 +1,15 @@
 /** The barrier reducer: the rules of `rules.ts` on the rows of `row-barrier.ts`. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { Answer } from '../../machine/context.ts';
-import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
-import type { RowReader } from '../../machine/rows.ts';
+import type {
+  Answer,
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReader,
+  RowReducer,
+} from '../../../store/declare.ts';
 import { type BarrierCommand, type BarrierQuery, commandSchema, querySchema } from './commands.ts';
 import { newHeader } from './generations.ts';
 import { RowBarrier } from './row-barrier.ts';

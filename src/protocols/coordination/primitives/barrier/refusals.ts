@@ -1,5 +1,5 @@
 /** The refusals of barriers, and their wording. */
-import { defineRefusals } from '../../client/refusals.ts';
+import { defineRefusals } from '../../../store/store.ts';
 
 export const { accepted, reasonIn, refused, tooMany } = defineRefusals({
   limits: {

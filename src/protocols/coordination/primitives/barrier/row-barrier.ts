@@ -1,7 +1,7 @@
 /** One barrier in rows: a header that each command reads, its config, and its maps. All are charged to its creator. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext } from '../../machine/row-reducer.ts';
-import { type Payer, type RowReader, table } from '../../machine/rows.ts';
+import type { RowContext } from '../../../store/declare.ts';
+import { type Payer, type RowReader, table } from '../../../store/declare.ts';
 import type { Outcome } from './commands.ts';
 import type { BarrierConfig } from './config.ts';
 import { type Arrival, type Ended, Generations, type Header, type Lapsed, maxEnded, sharesOf } from './generations.ts';

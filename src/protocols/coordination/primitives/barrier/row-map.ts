@@ -3,8 +3,8 @@
  * is never read, and a cleared one just gets a new number, while its rows are deleted in portions.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext } from '../../machine/row-reducer.ts';
-import { type Payer, type RowReader, table } from '../../machine/rows.ts';
+import type { RowContext } from '../../../store/declare.ts';
+import { type Payer, type RowReader, table } from '../../../store/declare.ts';
 import type { Entries } from './generations.ts';
 
 type Row = readonly [position: number, value: unknown];

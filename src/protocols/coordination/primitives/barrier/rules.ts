@@ -6,7 +6,7 @@
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type Context, done } from '../../machine/context.ts';
+import { type Answer, type Context, done } from '../../../store/declare.ts';
 import {
   arrivalBytes,
   arrivalTag,

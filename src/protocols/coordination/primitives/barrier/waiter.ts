@@ -8,9 +8,9 @@
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
-import { isRetryable } from '../../client/client.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { isRetryable } from '../../../store/store.ts';
 import type { MutableCounters } from './barrier.ts';
 import type { BarrierView } from './barrier-view.ts';
 import { type Announcement, endedOf, type GenerationRef, keyOf, maxReports, type Outcome } from './commands.ts';
@@ -22,7 +22,7 @@ import type { ZoneParticipant } from './zone-participant.ts';
 const withdrawMs = 1_000;
 
 export interface WaiterParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly group: GroupClient;
   readonly barrier: BarrierView;
   /** Undefined for a flat barrier. */
@@ -52,7 +52,7 @@ export class BarrierWaiter {
 
   /** Arrives, waits, and returns the outcome of the generation. */
   async run(timeoutMs: number, cancelled: AbortSignal | undefined): Promise<Outcome> {
-    const { barrier, as, tools, stopping } = this.#parts;
+    const { barrier, as, store, stopping } = this.#parts;
     const signal = firstOf(stopping, cancelled);
     signal.throwIfAborted();
     const timedOut = new QuorateError(
@@ -60,7 +60,7 @@ export class BarrierWaiter {
       `The barrier '${barrier.id}' did not open for '${as}' within ${duration(timeoutMs)}. Raise timeoutMs, or call status() to see which participants are missing.`,
       { name: barrier.id, afterMs: timeoutMs },
     );
-    const timer = tools.clock.after(timeoutMs, () => this.#over.abort(timedOut));
+    const timer = store.clock.after(timeoutMs, () => this.#over.abort(timedOut));
     signal.addEventListener('abort', () => this.#over.abort(signal.reason), { signal: this.#over.signal });
     try {
       const outcome = await this.#wait();
@@ -102,7 +102,7 @@ export class BarrierWaiter {
    * Arrives through the zone's aggregator. Returns undefined if the participant must contact the validators directly.
    */
   async #throughZone(): Promise<Outcome | undefined> {
-    const { zone, barrier, as, tools } = this.#parts;
+    const { zone, barrier, as, store } = this.#parts;
     if (zone === undefined) return undefined;
     this.#mayBeRecorded = true;
     const relayed = await zone.arrive({ ...this.#current, as, nonce: this.#nonce }, barrier, this.#over.signal);
@@ -118,7 +118,7 @@ export class BarrierWaiter {
         if (status?.state === 'over') {
           zone.suspect(relayed.by);
           // It may never have relayed the arrival. The participant then belongs to a later generation.
-          if (!(await tools.client.retry((within) => this.#wasCounted(within), this.#retryOptions))) return undefined;
+          if (!(await store.client.retry((within) => this.#wasCounted(within), this.#retryOptions))) return undefined;
         }
         const outcome = this.#outcomeOf(status);
         if (outcome !== undefined) return outcome;
@@ -134,7 +134,7 @@ export class BarrierWaiter {
     const { group, barrier, zone } = this.#parts;
     // The relayed arrival may have been refused for its time.
     if (zone !== undefined) barrier.checkTime();
-    const mailbox = new Mailbox<Announcement | 'gap'>(this.#parts.tools.clock);
+    const mailbox = new Mailbox<Announcement | 'gap'>(this.#parts.store.clock);
     // Subscribe before arriving, so that the outcome cannot be missed.
     const unsubscribe = group.subscribe(barrier.id, {
       onEnd: (ended) => mailbox.put(ended),
@@ -161,10 +161,10 @@ export class BarrierWaiter {
 
   /** Submits the arrival, and retries until the validators answer. */
   async #submit(): Promise<ArrivalState> {
-    const { barrier, tools, counters } = this.#parts;
+    const { barrier, store, counters } = this.#parts;
     counters.arrivedDirectly += 1;
     for (;;) {
-      const answer = await tools.client.retry((within) => this.#arrive(within), this.#retryOptions);
+      const answer = await store.client.retry((within) => this.#arrive(within), this.#retryOptions);
       if (answer.state === 'other-generation') {
         barrier.begin(answer.generation);
         await this.#moveToCurrent();
@@ -181,11 +181,11 @@ export class BarrierWaiter {
   }
 
   async #arrive(options: OrderingOptions): Promise<ArrivalAnswer> {
-    const { group, as, tools } = this.#parts;
+    const { group, as, store } = this.#parts;
     const before = this.#mayBeRecorded;
     this.#mayBeRecorded = true;
     try {
-      return await group.arrive({ ...this.#current, as, zone: tools.zone, nonce: this.#nonce }, options);
+      return await group.arrive({ ...this.#current, as, zone: store.zone, nonce: this.#nonce }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;
       if (!mayHaveRun) this.#mayBeRecorded = before;
@@ -249,15 +249,15 @@ export class BarrierWaiter {
 
   /** Withdraws the arrival. With `confirm`, returns an outcome only if its generation counted this participant. */
   async #withdraw(confirm: boolean): Promise<ArrivalState | undefined> {
-    const { group, as, tools } = this.#parts;
-    const options = { timeoutMs: Math.min(withdrawMs, tools.timeoutMs) };
+    const { group, as, store } = this.#parts;
+    const options = { timeoutMs: Math.min(withdrawMs, store.timeoutMs) };
     try {
       const status = await group.withdraw({ ...this.#current, as }, options);
       const isUncounted = confirm && status.state === 'over' && !(await this.#wasCounted(options));
       return isUncounted ? { state: 'withdrawn' } : status;
     } catch (error) {
       // The arrival is no longer renewed, so its lease will expire.
-      if (!(error instanceof QuorateError)) tools.onError(error, 'withdrawing from a barrier');
+      if (!(error instanceof QuorateError)) store.onError(error, 'withdrawing from a barrier');
       return undefined;
     }
   }

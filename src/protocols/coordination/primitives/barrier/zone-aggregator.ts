@@ -8,8 +8,8 @@ import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Timer } from '../../../../base/runtime/clock.ts';
 import { Allowances } from '../../../../p2p/limits/allowance.ts';
-import { encodeCertificate } from '../../certificates/certificate-codec.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import { encodeCertificate } from '../../../store/certificates/certificate-codec.ts';
+import type { Store } from '../../../store/store.ts';
 import type { MutableCounters } from './barrier.ts';
 import {
   endedOf,
@@ -61,7 +61,7 @@ interface Batch {
 const maxCertificateBytes = maxZoneMessageBytes - 64 * 1024;
 
 export interface AggregatorParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly group: GroupClient;
   readonly counters: MutableCounters;
   readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
@@ -75,8 +75,8 @@ export class ZoneAggregator {
 
   constructor(parts: AggregatorParts) {
     this.#parts = parts;
-    this.#refusals = new Allowances(parts.tools.clock, refusalsPerSecond, maxPerNode);
-    this.#commands = new Allowances(parts.tools.clock, commandsPerSecond, maxPerNode);
+    this.#refusals = new Allowances(parts.store.clock, refusalsPerSecond, maxPerNode);
+    this.#commands = new Allowances(parts.store.clock, commandsPerSecond, maxPerNode);
   }
 
   onArrive(from: NodeId, frame: ArriveFrame): void {
@@ -102,7 +102,7 @@ export class ZoneAggregator {
   }
 
   #admit(from: NodeId, frame: ArriveFrame): Batch | undefined {
-    if (frame.zone !== this.#parts.tools.zone || this.#refusals.of(from).left < 1) return undefined;
+    if (frame.zone !== this.#parts.store.zone || this.#refusals.of(from).left < 1) return undefined;
     const known = this.#batches.get(keyOf(frame.at));
     // Further arrivals could hold the outcome back without end, or be mistaken for ones that it counted.
     if (known?.outcome !== undefined) return undefined;
@@ -113,13 +113,13 @@ export class ZoneAggregator {
     }
     // The first arrival that is not submitted yet causes a command. Later ones join it.
     const isFirst = known === undefined || known.unsent.size === 0;
-    if (isFirst && from !== this.#parts.tools.self && !this.#commands.of(from).allows()) return undefined;
+    if (isFirst && from !== this.#parts.store.self && !this.#commands.of(from).allows()) return undefined;
     // The channel authenticates the node. The validators check the signature; a bad one does not affect other arrivals.
     return known ?? this.#begin(frame.at);
   }
 
   #begin(at: GenerationRef): Batch {
-    const { tools, group } = this.#parts;
+    const { store, group } = this.#parts;
     const batch: Batch = {
       at,
       entries: new Map(),
@@ -130,7 +130,7 @@ export class ZoneAggregator {
       share: 0,
       timer: undefined,
       flushAt: 0,
-      forget: tools.clock.after(forgetMs, () => this.#drop(batch)),
+      forget: store.clock.after(forgetMs, () => this.#drop(batch)),
       unsubscribe: group.subscribe(at.id, {
         onEnd: (ended) => {
           if (endedOf(ended) === keyOf(at)) void this.#conclude(batch, ended.outcome);
@@ -144,7 +144,7 @@ export class ZoneAggregator {
 
   /** The participant with the shortest delay sets the time, so that no node can make the others wait. */
   #flushWithin(batch: Batch, delayMs: number): void {
-    const { clock } = this.#parts.tools;
+    const { clock } = this.#parts.store;
     const flushAt = clock.now() + delayMs;
     if (batch.timer !== undefined && batch.flushAt <= flushAt) return;
     batch.timer?.cancel();
@@ -164,7 +164,7 @@ export class ZoneAggregator {
 
   async #submit(batch: Batch, keys: readonly string[]): Promise<void> {
     const { at, entries } = batch;
-    const { zone } = this.#parts.tools;
+    const { zone } = this.#parts.store;
     const arrivals = keys.flatMap((key) => entries.get(key) ?? []);
     this.#parts.counters.relayCommands += 1;
     this.#parts.counters.relayed += arrivals.length;
@@ -174,7 +174,7 @@ export class ZoneAggregator {
       if (status.state === 'over') batch.outcome = status.outcome;
       for (const index of refused) this.#refuse(batch, arrivals[index]);
     } catch (error) {
-      if (!(error instanceof QuorateError)) this.#parts.tools.onError(error, 'relaying arrivals at a barrier');
+      if (!(error instanceof QuorateError)) this.#parts.store.onError(error, 'relaying arrivals at a barrier');
       for (const arrival of arrivals) this.#refuse(batch, arrival);
     }
     batch.inFlight -= 1;
@@ -208,11 +208,11 @@ export class ZoneAggregator {
     batch.isConcluded = true;
     for (const key of batch.unsent) this.#refuse(batch, batch.entries.get(key));
     batch.unsent.clear();
-    const { tools, send } = this.#parts;
+    const { store, send } = this.#parts;
     const nodes = new Set([...batch.entries.values()].map(({ node }) => node));
     const frame = { t: 'over', at: batch.at, outcome } as const;
     // This node received the outcome from the validators, so it needs no certificate for itself.
-    if (nodes.delete(tools.self)) send(tools.self, { ...frame, certificate: null });
+    if (nodes.delete(store.self)) send(store.self, { ...frame, certificate: null });
     if (nodes.size > 0) {
       const certificate = await this.#certificate(batch.at);
       for (const node of nodes) send(node, { ...frame, certificate });
@@ -229,7 +229,7 @@ export class ZoneAggregator {
       const certificate = encodeCertificate(await this.#parts.group.certify(at));
       return certificate.length > maxCertificateBytes ? null : certificate;
     } catch (error) {
-      if (!(error instanceof QuorateError)) this.#parts.tools.onError(error, 'certifying the end of a barrier');
+      if (!(error instanceof QuorateError)) this.#parts.store.onError(error, 'certifying the end of a barrier');
       return null;
     }
   }

@@ -8,9 +8,9 @@ import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import { decodeCertificate } from '../../certificates/certificate-codec.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import { decodeCertificate } from '../../../store/certificates/certificate-codec.ts';
+import type { Store } from '../../../store/store.ts';
 import type { MutableCounters } from './barrier.ts';
 import type { BarrierView } from './barrier-view.ts';
 import {
@@ -54,7 +54,7 @@ export interface RelayedAttempt extends Attempt {
 }
 
 export interface ParticipantParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly group: GroupClient;
   readonly aggregator: (barrier: string) => NodeId;
   readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
@@ -72,7 +72,7 @@ export class ZoneParticipant {
 
   constructor(parts: ParticipantParts) {
     this.#parts = parts;
-    this.#clock = parts.tools.clock;
+    this.#clock = parts.store.clock;
   }
 
   isAggregator(node: NodeId, barrier: string): boolean {
@@ -135,7 +135,7 @@ export class ZoneParticipant {
     });
     if (concerned.length === 0) return;
     // If this node is the aggregator, the outcome came directly from the validators.
-    if (from === this.#parts.tools.self) {
+    if (from === this.#parts.store.self) {
       this.#suspected.delete(from);
       for (const { mailbox } of concerned) mailbox.put(frame.outcome);
       return;
@@ -154,13 +154,13 @@ export class ZoneParticipant {
   }
 
   #frame(arrival: AttemptWithNonce, barrier: BarrierView): ZoneFrame {
-    const { tools } = this.#parts;
+    const { store } = this.#parts;
     const { time } = barrier;
-    const signature = tools.sign(arrivalBytes({ ...arrival, zone: tools.zone, time }));
-    const share = barrier.shareOf(tools.zone);
+    const signature = store.sign(arrivalBytes({ ...arrival, zone: store.zone, time }));
+    const share = barrier.shareOf(store.zone);
     // Short enough that the arrival is relayed before its first renewal.
     const patienceMs = share === 0 ? unknownShareMs : Math.min(maxBatchDelayMs, Math.floor(barrier.renewMs / 4));
-    return { t: 'arrive', ...arrival, zone: tools.zone, time, signature, share, patienceMs };
+    return { t: 'arrive', ...arrival, zone: store.zone, time, signature, share, patienceMs };
   }
 
   #certified({ at, certificate }: OverFrame): Counted | undefined {
@@ -192,7 +192,7 @@ export class ZoneParticipant {
     const tags = new Set(counted);
     for (const waiting of concerned) {
       if (!this.#waiting.has(waiting)) continue;
-      const tag = arrivalTag(participantOf(this.#parts.tools.self, waiting.as), waiting.attempt);
+      const tag = arrivalTag(participantOf(this.#parts.store.self, waiting.as), waiting.attempt);
       waiting.mailbox.put(tags.has(tag) ? outcome : 'bypass');
     }
   }

@@ -1,6 +1,6 @@
 /** Connects a node's participant and aggregator roles to the link of its zone. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
 import type { MutableCounters } from './barrier.ts';
 import type { GroupClient } from './group-client.ts';
 import type { NetworkZoneLink } from './network-zone-link.ts';
@@ -14,7 +14,7 @@ export interface ZoneParts {
 }
 
 export interface ZoneRelayParts extends ZoneParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly group: GroupClient;
   readonly counters: MutableCounters;
 }
@@ -25,19 +25,19 @@ export class ZoneRelay {
   readonly #counters: MutableCounters;
   readonly #link: NetworkZoneLink;
 
-  constructor({ tools, group, counters, link, check }: ZoneRelayParts) {
+  constructor({ store, group, counters, link, check }: ZoneRelayParts) {
     this.#counters = counters;
     this.#link = link;
     const send = (to: NodeId, frame: ZoneFrame): boolean => this.#send(to, frame);
     this.participant = new ZoneParticipant({
-      tools,
+      store,
       group,
       counters,
       send,
       check,
       aggregator: (barrier) => link.aggregator(barrier),
     });
-    this.#aggregator = new ZoneAggregator({ tools, group, counters, send });
+    this.#aggregator = new ZoneAggregator({ store, group, counters, send });
     link.listen({
       onMessage: (from, bytes) => this.#receive(from, bytes),
       onGone: (node) => this.participant.onGone(node),

@@ -6,7 +6,7 @@
  * a lease that is renewed automatically.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { ReadOptions } from '../../client/ordering.ts';
+import type { ReadOptions } from '../../../store/options.ts';
 import type { Grant, LockOptions } from '../grants/grants.ts';
 
 export interface Claims {

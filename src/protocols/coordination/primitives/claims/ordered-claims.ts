@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { maxPatterns, parsePatterns } from '../../../../base/checks/path-patterns.ts';
-import { encodedWithin, givenName, readOptions, waitingOptions } from '../../client/arguments.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import { maxNameLength } from '../../machine/limits.ts';
+import { maxNameLength } from '../../../store/declare.ts';
+import type { Store } from '../../../store/store.ts';
+import { encodedWithin, givenName, readOptions, waitingOptions } from '../../../store/store.ts';
 import { claimsPage } from '../grants/commands.ts';
 import { grantError } from '../grants/grant-errors.ts';
 import type { HeldGrant } from '../grants/held-grant.ts';
@@ -20,8 +20,8 @@ function titleOf(paths: readonly string[]): string {
   return paths.length > 3 ? `${first} and ${paths.length - 3} more` : first;
 }
 
-export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Claims {
-  const { client, nameOf } = tools;
+export function claimsOver(store: Store, grants: OrderedGrants): Claims {
+  const { client, nameOf } = store;
 
   const acquire = async (spec: ClaimSpec, options: Waiting): Promise<HeldGrant> => {
     const { wait = true } = options;

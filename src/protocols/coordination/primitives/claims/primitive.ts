@@ -1,12 +1,12 @@
-import { meshWide } from '../../client/scope-rules.ts';
 import { OrderedGrants } from '../grants/ordered-grants.ts';
 import { definePrimitive } from '../primitive.ts';
+import { meshWide } from '../scope-rules.ts';
 import type { Claims } from './claims.ts';
 import { claimsOver } from './ordered-claims.ts';
 
 /** Claims on paths. They are grants, so the reducer and the client of grants keep them. */
 export const claims = definePrimitive<Claims>({
   reducers: () => [],
-  client: ({ tools, shared }) => claimsOver(tools, shared(OrderedGrants)),
+  client: ({ store, shared }) => claimsOver(store, shared(OrderedGrants)),
   scopes: { claim: meshWide, claims: meshWide },
 });

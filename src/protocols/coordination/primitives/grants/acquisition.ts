@@ -8,12 +8,9 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
-import { parseReply } from '../../client/answers.ts';
-import { isExpected } from '../../client/client.ts';
-import { isOver, type Lease, leaseFromNow } from '../../client/lease.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import { isExpected, isOver, type Lease, leaseFromNow, newId, parseReply, type Store } from '../../../store/store.ts';
 import {
   type AcquireCommand,
   type GrantStatus,
@@ -46,34 +43,34 @@ export interface Acquired {
 const waiterMs = 30_000;
 
 export class Acquisition {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #request: GrantRequest;
   readonly #deadline: number;
   #holder: KnownHolder | undefined;
   #entry: QueueEntry | undefined;
 
-  constructor(tools: CoordinationTools, request: GrantRequest) {
-    this.#tools = tools;
+  constructor(store: Store, request: GrantRequest) {
+    this.#store = store;
     this.#request = request;
-    this.#deadline = tools.clock.now() + (request.timeoutMs ?? Number.POSITIVE_INFINITY);
+    this.#deadline = store.clock.now() + (request.timeoutMs ?? Number.POSITIVE_INFINITY);
   }
 
   run(): Promise<Acquired> {
     const { sort } = this.#request;
     const work = (): Work => ({ name: `wait for ${sort}`, kind: 'client', details: { 'quorate.name': this.#title } });
     // A candidate may wait for days, which is too long for a span.
-    const telemetry = sort === 'election' ? undefined : this.#tools.telemetry;
+    const telemetry = sort === 'election' ? undefined : this.#store.telemetry;
     return during(telemetry, work, () => this.#run());
   }
 
   async #run(): Promise<Acquired> {
     for (;;) {
-      const id = newId(this.#tools);
-      const entry = new QueueEntry(this.#tools, id);
+      const id = newId(this.#store);
+      const entry = new QueueEntry(this.#store, id);
       this.#entry = entry;
       try {
         const acquired = await this.#attempt(entry);
-        if (acquired !== undefined && !isOver(acquired.lease, this.#tools.clock)) return acquired;
+        if (acquired !== undefined && !isOver(acquired.lease, this.#store.clock)) return acquired;
         // The lease expired before the answer came, or the entry was lost while waiting. Queue again.
         void entry.withdraw();
       } catch (error) {
@@ -90,7 +87,7 @@ export class Acquisition {
 
   /** Waits for the grant under one id. Returns undefined if that entry has ended. */
   async #attempt(entry: QueueEntry): Promise<Acquired | undefined> {
-    const { clock } = this.#tools;
+    const { clock } = this.#store;
     const lease = leaseFromNow(clock, this.#request.leaseMs);
     let state = await this.#retry((within) => this.#submit(entry, within));
     // Only one command was sent, so the validators' lease began after the start of `lease`.
@@ -101,10 +98,10 @@ export class Acquisition {
     // The grant may be some time old, and has only a short lease until it is confirmed.
     return this.#confirm(async (within) => {
       const confirmed = leaseFromNow(clock, this.#request.leaseMs);
-      const answer = await this.#tools.client.submit({ kind: 'grant.renew', id: entry.id, token }, within);
+      const answer = await this.#store.client.submit({ kind: 'grant.renew', id: entry.id, token }, within);
       if (answer.ok) return { id: entry.id, token, lease: confirmed };
       if (answer.code === 'GRANT_LOST') return undefined;
-      throw grantError(this.#title, answer, this.#tools.nameOf);
+      throw grantError(this.#title, answer, this.#store.nameOf);
     });
   }
 
@@ -122,7 +119,7 @@ export class Acquisition {
 
   async #submit(entry: QueueEntry, within: OrderingOptions): Promise<GrantStatus> {
     const { name, sort, permits, count, leaseMs, value, wait } = this.#request;
-    const { epoch } = this.#tools;
+    const { epoch } = this.#store;
     const waitMs = wait ? Math.ceil(Math.min(maxWaitMs, waiterMs, this.#leftMs() * 1.1 + 1_000)) : 0;
     const command = { kind: 'grant.acquire', name, id: entry.id, sort, permits, count, leaseMs, waitMs, value, epoch };
     const answer = await entry.submit(command, within);
@@ -130,7 +127,7 @@ export class Acquisition {
   }
 
   #awaitGrant(entry: QueueEntry): Promise<GrantStatus> {
-    const { clock, client, self } = this.#tools;
+    const { clock, client, self } = this.#store;
     const { name, signal, timeoutMs } = this.#request;
     let repeatedAt = clock.now();
     return client.until<GrantStatus>({
@@ -158,13 +155,13 @@ export class Acquisition {
   }
 
   async #readStatus(entry: QueueEntry, signal: AbortSignal): Promise<GrantStatus> {
-    const { client, self } = this.#tools;
+    const { client, self } = this.#store;
     const answer = await client.query({ kind: 'grant.standing', node: self, id: entry.id }, { signal });
     return this.#statusIn(answer);
   }
 
   #statusIn(answer: Answer): GrantStatus {
-    if (!answer.ok) throw grantError(this.#title, answer, this.#tools.nameOf);
+    if (!answer.ok) throw grantError(this.#title, answer, this.#store.nameOf);
     const state = parseReply(grantStatus, answer.value);
     if (state.state === 'waiting') this.#holder = state.holder;
     return state;
@@ -175,11 +172,11 @@ export class Acquisition {
     const { signal } = this.#request;
     const withinMs = this.#leftMs();
     if (withinMs <= 0) throw this.#timedOut();
-    return this.#tools.client.retry(attempt, { signal, withinMs, retryUnsent: true });
+    return this.#store.client.retry(attempt, { signal, withinMs, retryUnsent: true });
   }
 
   #timedOut(): Error {
-    return timedOut(this.#title, this.#request.timeoutMs ?? 0, this.#holder, this.#tools.nameOf);
+    return timedOut(this.#title, this.#request.timeoutMs ?? 0, this.#holder, this.#store.nameOf);
   }
 
   get #title(): string {
@@ -187,7 +184,7 @@ export class Acquisition {
   }
 
   #leftMs(): number {
-    return this.#deadline - this.#tools.clock.now();
+    return this.#deadline - this.#store.clock.now();
   }
 }
 
@@ -198,10 +195,10 @@ class QueueEntry {
   /** How many of the requests sent were accepted, or may yet be. */
   #outstanding = 0;
   #withdrawal: Promise<void> | undefined;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
 
-  constructor(tools: CoordinationTools, id: string) {
-    this.#tools = tools;
+  constructor(store: Store, id: string) {
+    this.#store = store;
     this.id = id;
   }
 
@@ -209,7 +206,7 @@ class QueueEntry {
     this.sent += 1;
     this.#outstanding += 1;
     try {
-      const answer = await this.#tools.client.submit(command, options);
+      const answer = await this.#store.client.submit(command, options);
       if (!answer.ok) this.#outstanding -= 1;
       return answer;
     } catch (error) {
@@ -225,7 +222,7 @@ class QueueEntry {
   }
 
   async #sendWithdrawal(): Promise<void> {
-    const { client, onError } = this.#tools;
+    const { client, onError } = this.#store;
     try {
       await client.repeat({ kind: 'grant.withdraw', id: this.id }, { withinMs: waiterMs, retryUnsent: true });
     } catch (error) {

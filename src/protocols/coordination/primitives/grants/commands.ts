@@ -1,8 +1,7 @@
 /** The commands, queries and answers of the grant reducer. */
 
 import * as v from 'valibot';
-import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
-import { bytes, name, knownNode as node, whole } from '../../machine/shapes.ts';
+import { bytes, maxLeaseMs, minLeaseMs, name, knownNode as node, whole } from '../../../store/declare.ts';
 import { maxClaimBytes } from './path-set.ts';
 
 /** The longest time that a waiter stays queued without repeating its request. */

@@ -4,19 +4,14 @@ import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
-import { parseReply } from '../../client/answers.ts';
-import { readArguments, signalArguments } from '../../client/arguments.ts';
-import type { ReadOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { ReadOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { parseReply, readArguments, signalArguments } from '../../../store/store.ts';
 import { grantEvent, type LeaderState, leaderState, topicOf } from './commands.ts';
 import { grantError } from './grant-errors.ts';
 import type { Election, Leader } from './grants.ts';
 
-export function orderedElection(
-  { client, nameOf }: CoordinationTools,
-  name: string,
-  campaign: Election['campaign'],
-): Election {
+export function orderedElection({ client, nameOf }: Store, name: string, campaign: Election['campaign']): Election {
   const read = async (options: ReadOptions): Promise<LeaderState> => {
     const answer = await client.query({ kind: 'grant.leader', name }, options);
     if (!answer.ok) throw grantError(name, answer, nameOf);

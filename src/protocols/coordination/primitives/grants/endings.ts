@@ -3,8 +3,8 @@
  * All endings of a node share one row, so a release writes one row for this, and no node evicts another's.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext } from '../../machine/row-reducer.ts';
-import { type RowReader, table } from '../../machine/rows.ts';
+import type { RowContext } from '../../../store/declare.ts';
+import { type RowReader, table } from '../../../store/declare.ts';
 import { type Ending, endingSchema } from './commands.ts';
 import { payerOf } from './store.ts';
 

@@ -9,7 +9,7 @@
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { InScope, ReadOptions } from '../../client/ordering.ts';
+import type { InScope, ReadOptions } from '../../../store/options.ts';
 
 export interface Grants {
   /**

@@ -6,14 +6,12 @@
 import { isQuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
-import { isRetryable } from '../../client/client.ts';
-import { grantLost, type Lease, type LossReason } from '../../client/lease.ts';
-import type { KeptLease } from '../../client/session.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { KeptLease, Store } from '../../../store/store.ts';
+import { grantLost, isRetryable, type Lease, type LossReason } from '../../../store/store.ts';
 import type { Leadership, Permit } from './grants.ts';
 
 export interface GrantParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly name: string;
   readonly id: string;
   readonly token: number;
@@ -44,8 +42,8 @@ export class HeldGrant implements Permit, Leadership {
     this.token = parts.token;
     this.count = parts.count;
     this.value = parts.value;
-    const { tools, id, token, leaseMs, lease } = parts;
-    this.#lease = tools.sessions.keep({
+    const { store, id, token, leaseMs, lease } = parts;
+    this.#lease = store.sessions.keep({
       leaseMs,
       lease,
       what: `'${parts.name}'`,
@@ -110,8 +108,8 @@ export class HeldGrant implements Permit, Leadership {
 
   /** Resolves when the validators have answered, or the lease of the last renewal has run out. */
   async #giveBack(): Promise<void> {
-    const { tools, id, token, leaseMs } = this.#parts;
-    const { client, clock } = tools;
+    const { store, id, token, leaseMs } = this.#parts;
+    const { client, clock } = store;
     // A renewal with an unknown outcome may have been ordered just now. The next one detaches the grant.
     const runsOutAt = clock.now() + leaseMs * 1.1;
     try {
@@ -119,7 +117,7 @@ export class HeldGrant implements Permit, Leadership {
       await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, retryUnsent: true });
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return; // The release cannot be sent, so the lease will expire.
-      if (!isRetryable(error)) tools.onError(error, `releasing '${this.name}'`);
+      if (!isRetryable(error)) store.onError(error, `releasing '${this.name}'`);
       await pause(clock, Math.max(0, runsOutAt - clock.now()));
     }
   }

@@ -5,11 +5,17 @@ import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { stopped } from '../../../../base/errors.ts';
 import { firstOf, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { parseReply } from '../../client/answers.ts';
-import { checkNames, encodedWithin, givenName, readArguments, waitingOptions } from '../../client/arguments.ts';
-import type { ReadOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
+import { maxLeaseMs, minLeaseMs } from '../../../store/declare.ts';
+import type { ReadOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import {
+  checkNames,
+  encodedWithin,
+  givenName,
+  parseReply,
+  readArguments,
+  waitingOptions,
+} from '../../../store/store.ts';
 import { Acquisition, type GrantRequest } from './acquisition.ts';
 import { grantsPage, inspection, maxLeaderValueBytes, maxPermits } from './commands.ts';
 import { orderedElection } from './election.ts';
@@ -34,13 +40,13 @@ const defaultLeaseMs = 10_000;
 const releaseOnStopMs = 1_000;
 
 export class OrderedGrants implements Grants {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #held = new Set<HeldGrant>();
   readonly #waiting = new Set<Acquisition>();
   readonly #stopping = new AbortController();
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
+  constructor(store: Store) {
+    this.#store = store;
   }
 
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
@@ -56,14 +62,14 @@ export class OrderedGrants implements Grants {
 
   election(name: string): Election {
     checkNames({ name });
-    return orderedElection(this.#tools, name, (options) => this.#campaign(name, options));
+    return orderedElection(this.#store, name, (options) => this.#campaign(name, options));
   }
 
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
     checkCall('inspect', readArguments, options);
     checkNames({ name });
-    const answer = await this.#tools.client.query({ kind: 'grant.inspect', name }, options);
-    if (!answer.ok) throw grantError(name, answer, this.#tools.nameOf);
+    const answer = await this.#store.client.query({ kind: 'grant.inspect', name }, options);
+    if (!answer.ok) throw grantError(name, answer, this.#store.nameOf);
     if (answer.value === undefined) return undefined;
     return parseReply(inspection, answer.value);
   }
@@ -72,7 +78,7 @@ export class OrderedGrants implements Grants {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
     const found: GrantInspection[] = [];
-    const pages = this.#tools.client.pagesWithin(prefix, { kind: 'grant.list' }, grantsPage, reading);
+    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list' }, grantsPage, reading);
     for await (const { grants } of pages) {
       found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
       if (found.length >= limit) break;
@@ -85,12 +91,12 @@ export class OrderedGrants implements Grants {
     this.#stopping.abort(stopped());
     const releases = [...this.#held].map((grant) => grant.release());
     const withdrawals = [...this.#waiting].map((acquisition) => acquisition.withdraw());
-    await within(this.#tools.clock, releaseOnStopMs, Promise.all([...releases, ...withdrawals]));
+    await within(this.#store.clock, releaseOnStopMs, Promise.all([...releases, ...withdrawals]));
   }
 
   #take(what: Pick<GrantRequest, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
     const { wait = true } = options;
-    const timeoutMs = this.#tools.client.timeoutOf(options.timeoutMs);
+    const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
     return this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
   }
 
@@ -112,12 +118,12 @@ export class OrderedGrants implements Grants {
   ): Promise<HeldGrant> {
     const either = firstOf(this.#stopping.signal, signal);
     either.throwIfAborted();
-    const acquisition = new Acquisition(this.#tools, { ...request, leaseMs, signal: either });
+    const acquisition = new Acquisition(this.#store, { ...request, leaseMs, signal: either });
     this.#waiting.add(acquisition);
     const acquired = await acquisition.run().finally(() => this.#waiting.delete(acquisition));
     const grant = new HeldGrant({
       ...acquired,
-      tools: this.#tools,
+      store: this.#store,
       name: request.title ?? request.name,
       count: request.count,
       value,

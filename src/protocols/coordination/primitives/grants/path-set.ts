@@ -2,8 +2,7 @@
 import * as v from 'valibot';
 import { type Pattern, parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { maxNameLength } from '../../machine/limits.ts';
-import { decodedAs, name } from '../../machine/shapes.ts';
+import { decodedAs, maxNameLength, name } from '../../../store/declare.ts';
 
 /** The single grant resource that all claims on paths use. */
 export const claimsName = 'quorate/claims';

@@ -1,5 +1,5 @@
-import { byName, byPrefix, handleByName } from '../../client/scope-rules.ts';
 import { definePrimitive } from '../primitive.ts';
+import { byName, byPrefix, handleByName } from '../scope-rules.ts';
 import type { Grants } from './grants.ts';
 import { OrderedGrants } from './ordered-grants.ts';
 import { GrantReducer } from './reducer.ts';

@@ -3,7 +3,7 @@ import { parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, done } from '../../machine/context.ts';
+import { type Answer, done } from '../../../store/declare.ts';
 import {
   type Ending,
   type GrantQuery,

@@ -1,17 +1,17 @@
 /** Runs the rules of grants (`rules.ts`) on the machine's rows, deadlines and quota. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Answer } from '../../machine/context.ts';
 import type {
+  Answer,
   Leases,
   QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
+  RowReader,
   RowReducer,
-} from '../../machine/row-reducer.ts';
-import type { RowReader } from '../../machine/rows.ts';
-import { endHolding, onSession } from '../../machine/sessions.ts';
+} from '../../../store/declare.ts';
+import { endHolding, onSession } from '../../../store/declare.ts';
 import { type GrantCommand, type GrantQuery, grantCommands, grantQueries } from './commands.ts';
 import { addEnding, endingOf, expireEndings } from './endings.ts';
 import { GrantQueries } from './queries.ts';

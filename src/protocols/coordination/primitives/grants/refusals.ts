@@ -1,5 +1,5 @@
 /** The refusals of locks, semaphores, elections and claims, and their wording. */
-import { defineRefusals, type ReasonOf } from '../../client/refusals.ts';
+import { defineRefusals, type ReasonOf } from '../../../store/store.ts';
 
 export const { refusalError, refused, tooMany } = defineRefusals({
   limits: {

@@ -17,7 +17,7 @@
 import { maxPatterns } from '../../../../base/checks/path-patterns.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, type Context, done } from '../../machine/context.ts';
+import { type Answer, type Context, done } from '../../../store/declare.ts';
 import {
   type AcquireCommand,
   type Ending,

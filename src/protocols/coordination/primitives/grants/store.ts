@@ -1,8 +1,7 @@
 /** The rows of the grant reducer: grants, the queue of each resource, an index of paths, and their sums. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Payer, type RowReader, type Rows, table } from '../../machine/rows.ts';
-import { onSession, sessionEndOf } from '../../machine/sessions.ts';
+import { onSession, type Payer, type RowReader, type Rows, sessionEndOf, table } from '../../../store/declare.ts';
 import type { AcquireCommand } from './commands.ts';
 import { type PathSet, pathSetOf } from './path-set.ts';
 

@@ -10,16 +10,23 @@ import * as v from 'valibot';
 import { type ErrorData, QuorateError, stopped } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import { parseReply } from '../../client/answers.ts';
-import { checkNames } from '../../client/arguments.ts';
-import { isExpected } from '../../client/client.ts';
-import { grantLost, type LossReason, leaseFromNow } from '../../client/lease.ts';
-import type { OrderingOptions, ReadOptions, Sent } from '../../client/ordering.ts';
-import { type KeptLease, longLease } from '../../client/session.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
-import { integer, knownNode } from '../../machine/shapes.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import type { Answer } from '../../../store/declare.ts';
+import { integer, knownNode } from '../../../store/declare.ts';
+import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
+import type { Sent } from '../../../store/store.ts';
+import {
+  checkNames,
+  grantLost,
+  isExpected,
+  type KeptLease,
+  type LossReason,
+  leaseFromNow,
+  longLease,
+  newId,
+  parseReply,
+  type Store,
+} from '../../../store/store.ts';
 import { accepted } from './refusals.ts';
 
 interface Session {
@@ -68,7 +75,7 @@ export class HeldName {
 const closeMs = 1_000;
 
 export class NameClaims {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #held = new Map<AgentId, HeldName>();
   /** Names with a claim or release in flight, whose state at the validators is unknown. */
   readonly #open = new Set<AgentId>();
@@ -77,9 +84,9 @@ export class NameClaims {
   #session: Session | undefined;
   readonly #stopping = new AbortController();
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
-    this.#nonce = newId(this.#tools);
+  constructor(store: Store) {
+    this.#store = store;
+    this.#nonce = newId(this.#store);
   }
 
   /**
@@ -91,12 +98,12 @@ export class NameClaims {
     this.#checkLease();
     const held = this.#held.get(id);
     if (held !== undefined || this.#open.has(id)) {
-      throw taken({ id, node: this.#tools.self, ...(held && { token: held.token }) });
+      throw taken({ id, node: this.#store.self, ...(held && { token: held.token }) });
     }
     this.#open.add(id);
     try {
       const attempt = ++this.#attempts;
-      return await this.#tools.client.retry((within) => this.#claimOnce({ id, attempt }, within), options);
+      return await this.#store.client.retry((within) => this.#claimOnce({ id, attempt }, within), options);
     } finally {
       this.#open.delete(id);
     }
@@ -120,12 +127,12 @@ export class NameClaims {
   }
 
   async owner(id: AgentId, options?: ReadOptions): Promise<NameOwner | undefined> {
-    return parseReply(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
+    return parseReply(ownerSchema, accepted(await this.#store.client.query({ kind: 'names.owner', id }, options)));
   }
 
   /** Certifies which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
   certify(id: AgentId, token: number, options?: OrderingOptions): Promise<Certificate> {
-    return this.#tools.client.certify({ kind: 'names.grant', id, token }, options);
+    return this.#store.client.certify({ kind: 'names.grant', id, token }, options);
   }
 
   /** Releases all names if the validators are reachable. Otherwise the lease frees them. */
@@ -137,7 +144,7 @@ export class NameClaims {
   }
 
   #submitRelease(session: number, id: AgentId, token: number, options: OrderingOptions): Promise<Answer> {
-    return this.#tools.client.submit({ kind: 'names.release', session, id, token }, options);
+    return this.#store.client.submit({ kind: 'names.release', session, id, token }, options);
   }
 
   /** Claims the name in the current session, or in a new one. `attempt` makes a repeated claim idempotent. */
@@ -147,8 +154,8 @@ export class NameClaims {
   ): Promise<HeldName> {
     this.#requireRunning();
     const session = await this.#openSession(options);
-    const answer = await this.#tools.client.submit(
-      { kind: 'names.claim', session, ...wanted, epoch: this.#tools.epoch },
+    const answer = await this.#store.client.submit(
+      { kind: 'names.claim', session, ...wanted, epoch: this.#store.epoch },
       options,
     );
     this.#requireRunning();
@@ -164,15 +171,15 @@ export class NameClaims {
   /** Returns the session number, opening a session if needed. Concurrent claims share a nonce, and so a session. */
   async #openSession(options: OrderingOptions): Promise<number> {
     if (this.#session !== undefined) return this.#session.number;
-    const tools = this.#tools;
+    const store = this.#store;
     const nonce = this.#nonce;
     const { leaseMs, marginMs } = longLease;
-    const lease = leaseFromNow(tools.clock, leaseMs - marginMs);
-    const answer = await tools.client.submit({ kind: 'names.open', nonce, leaseMs }, options);
+    const lease = leaseFromNow(store.clock, leaseMs - marginMs);
+    const answer = await store.client.submit({ kind: 'names.open', nonce, leaseMs }, options);
     this.#requireRunning();
     const session = parseReply(integer, accepted(answer));
     if (this.#session === undefined && nonce === this.#nonce) {
-      const kept = tools.sessions.keep({
+      const kept = store.sessions.keep({
         ...longLease,
         lease,
         what: 'the names of this node',
@@ -193,7 +200,7 @@ export class NameClaims {
   #lose(reason: LossReason): void {
     this.#session?.lease.end();
     this.#session = undefined;
-    this.#nonce = newId(this.#tools);
+    this.#nonce = newId(this.#store);
     const lost = [...this.#held.values()];
     this.#held.clear();
     for (const name of lost) name.end(reason);
@@ -204,7 +211,7 @@ export class NameClaims {
   }
 
   #renewal(session: number): Sent | undefined {
-    if (this.#held.size + this.#open.size > 0) return { kind: 'names.renew', session, epoch: this.#tools.epoch };
+    if (this.#held.size + this.#open.size > 0) return { kind: 'names.renew', session, epoch: this.#store.epoch };
     this.#lose('released');
     void this.#close(session);
     return undefined;
@@ -233,12 +240,12 @@ export class NameClaims {
           await this.#submitRelease(session, id, token, {});
       }
     } catch (error) {
-      if (!isExpected(error)) this.#tools.onError(error, 'comparing the names of this node');
+      if (!isExpected(error)) this.#store.onError(error, 'comparing the names of this node');
     }
   }
 
   async #listed(session: number): Promise<Map<AgentId, number>> {
-    const pages = this.#tools.client.pages({ kind: 'names.held', session }, pageSchema, ({ next }) => next);
+    const pages = this.#store.client.pages({ kind: 'names.held', session }, pageSchema, ({ next }) => next);
     const listed = new Map<AgentId, number>();
     for await (const { names } of pages) for (const [id, token] of names) listed.set(id, token);
     return listed;
@@ -246,10 +253,10 @@ export class NameClaims {
 
   async #close(session: number): Promise<void> {
     try {
-      await this.#tools.client.submit({ kind: 'names.close', session }, { timeoutMs: closeMs });
+      await this.#store.client.submit({ kind: 'names.close', session }, { timeoutMs: closeMs });
     } catch (error) {
       // The lease frees the names that could not be released.
-      if (!isExpected(error)) this.#tools.onError(error, 'releasing names');
+      if (!isExpected(error)) this.#store.onError(error, 'releasing names');
     }
   }
 }

@@ -11,10 +11,19 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
-import { maxLeaseMs, maxThings, minLeaseMs } from '../../machine/limits.ts';
-import type { Reducer } from '../../machine/reducer.ts';
-import { name as id, knownNode, whole } from '../../machine/shapes.ts';
+import type { Reducer } from '../../../store/declare.ts';
+import {
+  type Answer,
+  type CommandContext,
+  type Context,
+  done,
+  name as id,
+  knownNode,
+  maxLeaseMs,
+  maxThings,
+  minLeaseMs,
+  whole,
+} from '../../../store/declare.ts';
 import { refused, tooMany } from './refusals.ts';
 
 /**

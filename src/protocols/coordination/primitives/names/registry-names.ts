@@ -9,10 +9,10 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Group } from '../../../pbft/group.ts';
 import type { ExclusiveName, ExclusiveNames } from '../../../registry/exclusive-names.ts';
-import { decodeCertificate, encodeCertificate } from '../../certificates/certificate-codec.ts';
-import { verifyCertificate } from '../../certificates/verify.ts';
-import { isExpected } from '../../client/client.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
+import { decodeCertificate, encodeCertificate } from '../../../store/certificates/certificate-codec.ts';
+import { verifyCertificate } from '../../../store/certificates/verify.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import { isExpected } from '../../../store/store.ts';
 import type { NameClaims } from './name-claims.ts';
 
 /** The validators of all epochs that a node has proofs of. */

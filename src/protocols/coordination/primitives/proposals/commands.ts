@@ -2,8 +2,7 @@
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
-import { bytes, name, trace, whole } from '../../machine/shapes.ts';
+import { bytes, maxValueBytes, name, trace, whole } from '../../../store/declare.ts';
 
 /**
  * Participants in a vote. More are refused with `INVALID_ARGUMENT`.

@@ -8,18 +8,19 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { isNodeId } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
+import { maxValueBytes } from '../../../store/declare.ts';
+import type { Sent } from '../../../store/store.ts';
 import {
   checkNames,
   encodedWithin,
   givenName,
   namesIn,
+  newId,
   orderingArguments,
   orderingOptions,
+  type Store,
   waitingOptions,
-} from '../../client/arguments.ts';
-import type { Sent } from '../../client/client.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
+} from '../../../store/store.ts';
 import {
   decisionTopic,
   maxDeadlineMs,
@@ -51,26 +52,26 @@ const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs
 const unknownZone = 'default';
 
 export class OrderedProposals implements Proposals {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #voters: Voters;
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
-    this.#voters = new Voters(tools);
+  constructor(store: Store) {
+    this.#store = store;
+    this.#voters = new Voters(store);
   }
 
   async propose<Chosen = Value>(options: ProposeOptions): Promise<Decision<Chosen>> {
     refuseUnknown('propose', options, proposeNames);
     const { signal } = options;
     signal?.throwIfAborted();
-    const deadlineMs = this.#tools.client.timeoutOf(options.deadlineMs);
-    const id = options.id ?? newId(this.#tools);
+    const deadlineMs = this.#store.client.timeoutOf(options.deadlineMs);
+    const id = options.id ?? newId(this.#store);
     const { participants: named, rule, zones } = checked(proposalSchema, { ...options, id, deadlineMs });
     const participants = this.#locate(named as readonly (AgentId | ParticipantSpec)[]);
     const proposal = encodedWithin(maxValueBytes, 'A proposal', options.proposal);
     const command = { kind: 'proposals.open', id, participants, proposal, rule, zones, deadlineMs };
     const work = (): Work => ({ name: 'propose', kind: 'producer', details: { 'quorate.proposal': id } });
-    return during(this.#tools.telemetry, work, (trace) =>
+    return during(this.#store.telemetry, work, (trace) =>
       this.#propose(trace === undefined ? command : { ...command, trace: trace.traceparent }, signal),
     );
   }
@@ -80,7 +81,7 @@ export class OrderedProposals implements Proposals {
     signal: AbortSignal | undefined,
   ): Promise<Decision<Chosen>> {
     const { id, deadlineMs } = command;
-    const { client, clock, timeoutMs } = this.#tools;
+    const { client, clock, timeoutMs } = this.#store;
     const until = clock.now() + deadlineMs + timeoutMs;
     try {
       accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), errorMessages);
@@ -103,7 +104,7 @@ export class OrderedProposals implements Proposals {
     const { as, timeoutMs, signal, ...ballot } = given;
     checkCall('vote', orderingArguments, { timeoutMs, signal });
     checkNames({ id, as });
-    await castBallot(this.#tools, id, as, checkBallot(ballot), { timeoutMs, signal });
+    await castBallot(this.#store, id, as, checkBallot(ballot), { timeoutMs, signal });
   }
 
   async openProposals(
@@ -112,8 +113,8 @@ export class OrderedProposals implements Proposals {
   ): Promise<readonly Proposal[]> {
     const { agent, limit, ...how } = checkCall('openProposals', openArguments, options);
     const proposals: Proposal[] = [];
-    for (const id of await listOpen(this.#tools, { agent, prefix }, limit, how)) {
-      const record = await fetchRecord(this.#tools, id, how);
+    for (const id of await listOpen(this.#store, { agent, prefix }, limit, how)) {
+      const record = await fetchRecord(this.#store, id, how);
       if (record?.state === 'open') proposals.push(toProposal(record)); // It may have been decided since the listing.
     }
     return proposals;
@@ -126,7 +127,7 @@ export class OrderedProposals implements Proposals {
     const options: Current<typeof given, 'decision'> = current('decision', given);
     const { wait = true, signal } = options;
     checkCall('decision', decisionArguments, options, { id });
-    const timeoutMs = this.#tools.client.timeoutOf(options.timeoutMs);
+    const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
     if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
     const decision = await this.#readDecision<Chosen>(id, signal);
     if (decision === undefined) throw stillOpen(id);
@@ -144,7 +145,7 @@ export class OrderedProposals implements Proposals {
     signal: AbortSignal | undefined,
     timedOut: () => Error,
   ): Promise<Decision<Chosen>> {
-    return this.#tools.client.until<Decision<Chosen>>({
+    return this.#store.client.until<Decision<Chosen>>({
       topic: decisionTopic(id),
       fromEvent: (payload) => {
         const record = readRecord(payload);
@@ -157,7 +158,7 @@ export class OrderedProposals implements Proposals {
   }
 
   async #readDecision<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
-    const record = await fetchRecord(this.#tools, id, { signal });
+    const record = await fetchRecord(this.#store, id, { signal });
     if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, errorMessages);
     return this.#decision<Chosen>(record);
   }
@@ -166,14 +167,14 @@ export class OrderedProposals implements Proposals {
     const decided = toDecided(record);
     if (decided === undefined) return undefined;
     const { id } = record;
-    const certificate = () => this.#tools.client.certify({ kind: 'proposals.decision', id });
+    const certificate = () => this.#store.client.certify({ kind: 'proposals.decision', id });
     return { ...(decided as Decided<Chosen>), certificate };
   }
 
   /** Withdraws a proposal whose caller has aborted. If that fails, the proposal expires at its deadline. */
   #withdraw(id: string): void {
-    this.#tools.client.submit({ kind: 'proposals.withdraw', id }).catch((error: unknown) => {
-      this.#tools.onError(error, `withdrawing proposal '${id}'`);
+    this.#store.client.submit({ kind: 'proposals.withdraw', id }).catch((error: unknown) => {
+      this.#store.onError(error, `withdrawing proposal '${id}'`);
     });
   }
 
@@ -181,7 +182,7 @@ export class OrderedProposals implements Proposals {
     const unknown: AgentId[] = [];
     const located = participants.flatMap((given): Participant[] => {
       const { agent, weight = 1, node, zone } = typeof given === 'string' ? { agent: given } : given;
-      const known = this.#tools.locate(agent);
+      const known = this.#store.locate(agent);
       const location = node ?? known?.node;
       if (location === undefined) {
         unknown.push(agent);

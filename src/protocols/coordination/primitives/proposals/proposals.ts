@@ -2,8 +2,8 @@
 import type { Earlier } from '../../../../base/deprecated.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import type { Certificate } from '../../certificates/certificate.ts';
-import type { InScope, OrderingOptions } from '../../client/ordering.ts';
+import type { Certificate } from '../../../store/certificates/certificate.ts';
+import type { InScope, OrderingOptions } from '../../../store/options.ts';
 
 /**
  * The rule for accepting a proposal. Votes are counted per value, and the first value to meet the rule wins.

@@ -3,26 +3,26 @@ import type * as v from 'valibot';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
-import { type ErrorMessages, parseReply } from '../../client/answers.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { type ErrorMessages, parseReply } from '../../../store/store.ts';
 import { type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
 import { accepted } from './refusals.ts';
 
 /** Resolves with the record, or with undefined if the proposal does not exist or is no longer stored. */
 export async function fetchRecord(
-  tools: CoordinationTools,
+  store: Store,
   id: string,
   options?: OrderingOptions,
 ): Promise<ProposalRecord | undefined> {
-  const answer = await tools.client.query({ kind: 'proposals.get', id }, options);
+  const answer = await store.client.query({ kind: 'proposals.get', id }, options);
   if (!answer.ok && answer.code === 'NOT_FOUND') return undefined;
   return parseReply(recordSchema, accepted(answer, errorMessages));
 }
 
 /** Returns the ids of up to `limit` open proposals, oldest first. `prefix` selects by the start of the id. */
 export async function listOpen(
-  tools: CoordinationTools,
+  store: Store,
   filter: { readonly agent?: AgentId | undefined; readonly node?: NodeId | undefined; readonly prefix?: string },
   limit = Number.POSITIVE_INFINITY,
   options?: OrderingOptions,
@@ -35,7 +35,7 @@ export async function listOpen(
   const next = ({ more, proposals }: v.InferOutput<typeof pageSchema>): number | undefined =>
     more ? proposals.at(-1)?.number : undefined;
   const ids: string[] = [];
-  for await (const { proposals } of tools.client.pages(query, pageSchema, next, options)) {
+  for await (const { proposals } of store.client.pages(query, pageSchema, next, options)) {
     ids.push(...proposals.map(({ id }) => id).filter((id) => id.startsWith(filter.prefix ?? '')));
     if (ids.length >= limit) break;
   }

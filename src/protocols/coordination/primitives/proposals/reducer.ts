@@ -1,9 +1,8 @@
 /** Keeps proposals in rows. Each participant has a row of its own, so a vote reads and writes no other vote. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
-import { type Payer, type RowReader, table } from '../../machine/rows.ts';
+import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
+import { type Answer, done, type Payer, type RowReader, table } from '../../../store/declare.ts';
 import {
   type Command,
   commands,

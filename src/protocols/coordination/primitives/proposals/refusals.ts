@@ -1,5 +1,5 @@
 /** The refusals of proposals, and their wording. */
-import { defineRefusals, type ReasonOf } from '../../client/refusals.ts';
+import { defineRefusals, type ReasonOf } from '../../../store/store.ts';
 
 export const { accepted, refusalError, refused, tooMany } = defineRefusals({
   limits: {

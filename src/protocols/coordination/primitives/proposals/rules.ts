@@ -9,7 +9,7 @@
  */
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, type CommandContext, done } from '../../machine/context.ts';
+import { type Answer, type CommandContext, done } from '../../../store/declare.ts';
 import {
   type Command,
   decisionTopic,

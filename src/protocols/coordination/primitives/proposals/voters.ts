@@ -11,8 +11,8 @@ import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import { type Following, isExpected, type RetryOptions } from '../../client/client.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { type Following, isExpected, type RetryOptions } from '../../../store/store.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
@@ -27,7 +27,7 @@ const maxAsking = 256;
 const eventSchema = v.object({ kind: v.string(), id: v.string() });
 
 export class Voters {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   /** Voters run in this asynchronous context, and not in that of the call that made the proposal. */
   readonly #context = new OwnContext();
   readonly #voters = new Map<AgentId, Voter>();
@@ -37,8 +37,8 @@ export class Voters {
   /** Follows the open proposals for this node. Undefined while there are no voters. */
   #following: Following | undefined;
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
+  constructor(store: Store) {
+    this.#store = store;
   }
 
   add(agent: AgentId, voter: Voter): () => void {
@@ -71,8 +71,8 @@ export class Voters {
   }
 
   #listen(): void {
-    this.#following = this.#tools.client.follow({
-      topics: [nodeTopic(this.#tools.self)],
+    this.#following = this.#store.client.follow({
+      topics: [nodeTopic(this.#store.self)],
       everyMs: rereadMs,
       read: () => this.#readAll(),
       onEvent: (payload) => this.#onEvent(payload),
@@ -94,7 +94,7 @@ export class Voters {
 
   async #readAll(): Promise<void> {
     const before = [...this.#asked.keys()];
-    const open = new Set(await listOpen(this.#tools, { node: this.#tools.self }));
+    const open = new Set(await listOpen(this.#store, { node: this.#store.self }));
     for (const id of before) if (!open.has(id)) this.#close(id);
     for (const id of open) await this.#askVoters(id);
   }
@@ -111,14 +111,14 @@ export class Voters {
   async #askVoters(id: string): Promise<void> {
     const known = this.#asked.get(id);
     if (known !== undefined && [...this.#voters.keys()].every((agent) => known.has(agent))) return;
-    const record = await fetchRecord(this.#tools, id);
+    const record = await fetchRecord(this.#store, id);
     if (record?.state !== 'open') return;
     const asked = this.#asked.get(id) ?? new Map<AgentId, AbortController>();
     this.#asked.set(id, asked);
     for (const [agent, voter] of this.#voters) {
       if (asked.has(agent)) continue;
       const mine = record.participants.some(
-        (one) => one.agent === agent && one.node === this.#tools.self && one.vote === undefined,
+        (one) => one.agent === agent && one.node === this.#store.self && one.vote === undefined,
       );
       if (mine && this.#asking >= maxAsking) continue; // `#ask` reads again when it ends.
       const question = new AbortController();
@@ -131,14 +131,14 @@ export class Voters {
     this.#asking += 1;
     try {
       // The voter may ignore the signal.
-      const { telemetry } = this.#tools;
+      const { telemetry } = this.#store;
       const asked = during(
         telemetry,
         () => votingOn(record, agent),
         async () => voter(toProposal(record), { signal }),
       );
       const ballot = await untilAborted(asked, signal);
-      await castBallot(this.#tools, record.id, agent, checkBallot(ballot), {
+      await castBallot(this.#store, record.id, agent, checkBallot(ballot), {
         // The proposal will have expired by then, because it was opened before it was read.
         withinMs: record.deadlineAt - record.openedAt,
         signal,
@@ -154,7 +154,7 @@ export class Voters {
   }
 
   #report(error: unknown, where: string): void {
-    if (this.#voters.size > 0) this.#tools.onError(error, where);
+    if (this.#voters.size > 0) this.#store.onError(error, where);
   }
 }
 
@@ -168,7 +168,7 @@ const votingOn = ({ id, trace }: ProposalRecord, agent: AgentId): Work => ({
 
 /** Submits a ballot to the validators. Rejects like `Proposals.vote`. */
 export async function castBallot(
-  tools: CoordinationTools,
+  store: Store,
   id: string,
   agent: AgentId,
   ballot: Ballot,
@@ -185,7 +185,7 @@ export async function castBallot(
     ...(value === undefined ? {} : { value }),
     ...(reason === undefined ? {} : { reason }),
   };
-  accepted(await tools.client.repeat(command, options), errorMessages);
+  accepted(await store.client.repeat(command, options), errorMessages);
 }
 
 /** Returns the ballot, or throws `INVALID_ARGUMENT` if it is invalid. It may come from plain JavaScript. */

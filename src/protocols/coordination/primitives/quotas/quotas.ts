@@ -8,10 +8,10 @@
 import * as v from 'valibot';
 import { whenSettled } from '../../../../base/catching.ts';
 import { within } from '../../../../base/runtime/waiting.ts';
-import { parseReply } from '../../client/answers.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import type { Store } from '../../../store/store.ts';
+import { parseReply } from '../../../store/store.ts';
 import { accepted } from './refusals.ts';
 import type { Calendar, TotalsCommand } from './totals-reducer.ts';
 
@@ -73,20 +73,20 @@ const lastReportsMs = 1_000;
 /** How often a report is sent with another period. */
 const maxPeriodTries = 4;
 
-type QuotasTools = Pick<CoordinationTools, 'client' | 'clock' | 'epoch'>;
+type QuotasTools = Pick<Store, 'client' | 'clock' | 'epoch'>;
 
 export class OrderedQuotas implements Quotas {
-  readonly #tools: QuotasTools;
+  readonly #store: QuotasTools;
   /** The last report for each limit. The next report waits for it. */
   readonly #reports = new Map<string, Promise<unknown>>();
   #number = 0;
 
-  constructor(tools: QuotasTools) {
-    this.#tools = tools;
+  constructor(store: QuotasTools) {
+    this.#store = store;
   }
 
   async take({ limit, rate, capacity, want }: QuotaRequest, options?: OrderingOptions): Promise<Quota> {
-    const answer = await this.#tools.client.submit({ kind: 'quotas.take', limit, rate, capacity, want }, options);
+    const answer = await this.#store.client.submit({ kind: 'quotas.take', limit, rate, capacity, want }, options);
     const value = accepted(answer, {
       CONFLICT: (data) =>
         `The limit '${limit}' is in use with ${data['rate']} per second and ${data['capacity']} at once, not ${rate} and ${capacity}. Use the same everywhere, or wait a minute after its last use.`,
@@ -110,7 +110,7 @@ export class OrderedQuotas implements Quotas {
   }
 
   async #send({ calendar, ...report }: TotalReport): Promise<Answer> {
-    const { client, clock, epoch } = this.#tools;
+    const { client, clock, epoch } = this.#store;
     this.#number += 1;
     const command = { kind: 'totals.report', ...report, epoch, number: this.#number };
     const options = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
@@ -126,6 +126,6 @@ export class OrderedQuotas implements Quotas {
 
   /** Waits briefly for the reports in flight. */
   async stop(): Promise<void> {
-    await within(this.#tools.clock, lastReportsMs, Promise.allSettled(this.#reports.values()));
+    await within(this.#store.clock, lastReportsMs, Promise.allSettled(this.#reports.values()));
   }
 }

@@ -17,10 +17,17 @@ import * as v from 'valibot';
 import { byKey } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, done } from '../../machine/context.ts';
-import type { Reducer } from '../../machine/reducer.ts';
-import { Room } from '../../machine/room.ts';
-import { knownNode, name as limit, row, whole } from '../../machine/shapes.ts';
+import type { Reducer } from '../../../store/declare.ts';
+import {
+  type Answer,
+  type CommandContext,
+  done,
+  knownNode,
+  name as limit,
+  Room,
+  row,
+  whole,
+} from '../../../store/declare.ts';
 import { refused, tooMany } from './refusals.ts';
 
 export const periods = ['hour', 'day', 'month'] as const;

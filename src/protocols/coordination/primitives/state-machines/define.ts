@@ -9,8 +9,8 @@ import { encodePayload } from '../../../../base/encoding/payload.ts';
 import { messageOf, QuorateError } from '../../../../base/errors.ts';
 import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import type { Value } from '../../../../base/value.ts';
-import { namesIn } from '../../client/arguments.ts';
-import { type Answer, done } from '../../machine/context.ts';
+import { type Answer, done } from '../../../store/declare.ts';
+import { namesIn } from '../../../store/store.ts';
 import { refused, tooMany } from './refusals.ts';
 import { seal } from './seal.ts';
 import type {

@@ -5,16 +5,15 @@ import { decodePayload, encodePayload } from '../../../../base/encoding/payload.
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
-import { otherVersion } from '../../client/answers.ts';
-import { encodedWithin, orderingArguments, readArguments } from '../../client/arguments.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
+import type { Answer } from '../../../store/declare.ts';
+import { maxValueBytes } from '../../../store/declare.ts';
+import type { Store } from '../../../store/store.ts';
+import { encodedWithin, orderingArguments, otherVersion, readArguments } from '../../../store/store.ts';
 import { topicOf } from './reducer.ts';
 import { accepted, reasonIn } from './refusals.ts';
 import type { AnyStateMachine, StateMachine, StateMachineDefinition, StateMachines } from './state-machines.ts';
 
-export function stateMachinesOver({ client, nameOf, timeoutMs: defaultMs }: CoordinationTools): StateMachines {
+export function stateMachinesOver({ client, nameOf, timeoutMs: defaultMs }: Store): StateMachines {
   return {
     stateMachine<CommandInput, Result, QueryInput, Answered>(
       definition: StateMachineDefinition<CommandInput, Result, QueryInput, Answered>,
@@ -65,7 +64,7 @@ export function stateMachinesOver({ client, nameOf, timeoutMs: defaultMs }: Coor
  * node is not a validator.
  */
 export async function declareMachines(
-  { client }: Pick<CoordinationTools, 'client'>,
+  { client }: Pick<Store, 'client'>,
   definitions: readonly AnyStateMachine[],
   signal?: AbortSignal,
 ): Promise<void> {
@@ -76,7 +75,7 @@ export async function declareMachines(
   });
 }
 
-type NameOf = CoordinationTools['nameOf'];
+type NameOf = Store['nameOf'];
 
 const eventSchema = v.object({ version: v.number() });
 

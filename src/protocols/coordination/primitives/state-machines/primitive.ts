@@ -1,5 +1,5 @@
-import { meshWide } from '../../client/scope-rules.ts';
 import { definePrimitive } from '../primitive.ts';
+import { meshWide } from '../scope-rules.ts';
 import { stateMachinesOver } from './machine-handle.ts';
 import { StateMachinesReducer } from './reducer.ts';
 import type { StateMachines } from './state-machines.ts';
@@ -7,6 +7,6 @@ import type { StateMachines } from './state-machines.ts';
 /** The application's own state machines. */
 export const stateMachines = definePrimitive<StateMachines>({
   reducers: (parts) => [new StateMachinesReducer(parts.stateMachines)],
-  client: ({ tools }) => stateMachinesOver(tools),
+  client: ({ store }) => stateMachinesOver(store),
   scopes: { stateMachine: meshWide },
 });

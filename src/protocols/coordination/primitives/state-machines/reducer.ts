@@ -14,10 +14,17 @@ import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { FatalApplicationError } from '../../../pbft/application.ts';
-import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
-import type { Reducer } from '../../machine/reducer.ts';
-import { bytes, knownNode, whole } from '../../machine/shapes.ts';
+import type { Reducer } from '../../../store/declare.ts';
+import {
+  type Answer,
+  bytes,
+  type CommandContext,
+  type Context,
+  done,
+  knownNode,
+  maxValueBytes,
+  whole,
+} from '../../../store/declare.ts';
 import { machinesShare, maxPlainBytes } from './define.ts';
 import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';

@@ -7,8 +7,8 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
-import type { Answer, Context } from '../../machine/context.ts';
+import type { Answer, Context } from '../../../store/declare.ts';
+import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
 
 /**
  * Everything that a reducer may use besides its state and its command. A reducer must use no clock, no randomness,

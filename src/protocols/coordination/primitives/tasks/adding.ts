@@ -1,7 +1,7 @@
 /** Adds tasks, and decides what a key that is in use means. */
 import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
+import { type Answer, done } from '../../../store/declare.ts';
 import { type CommandOf, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import { noteAdded, wasAdded } from './deduplication.ts';
 import { dependOn, endForGood, followFailures, spreadFrom } from './dependencies.ts';

@@ -1,8 +1,8 @@
 /** The arguments of the methods of a task queue. */
 import * as v from 'valibot';
 import { functionOf, numberFrom, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { givenName, orderingOptions, readOptions, waitingOptions } from '../../client/arguments.ts';
-import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
+import { maxLeaseMs, minLeaseMs } from '../../../store/declare.ts';
+import { givenName, orderingOptions, readOptions, waitingOptions } from '../../../store/store.ts';
 import { endedStates, maxKeepMs, maxRate, minRate, taskStates } from './commands.ts';
 
 export const takeArguments = v.object({

@@ -5,8 +5,17 @@ import { decodePayload } from '../../../../base/encoding/payload.ts';
 import { decodeInert } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
-import { maxLeaseMs, minLeaseMs } from '../../machine/limits.ts';
-import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
+import {
+  bytes,
+  integer,
+  knownNode,
+  maxLeaseMs,
+  minLeaseMs,
+  name,
+  storedValue,
+  trace,
+  whole,
+} from '../../../store/declare.ts';
 
 /**
  * A task's note, or the answer to its question. More is refused with `PAYLOAD_TOO_LARGE`.

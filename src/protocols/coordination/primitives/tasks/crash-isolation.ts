@@ -1,7 +1,7 @@
 /** A held task that may be what ends its processes. It runs only inside the gate of `client/suspects.ts`. */
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
-import { usualMaxLosses } from '../../client/suspects.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { usualMaxLosses } from '../../../store/store.ts';
 import type { TakenTask } from './commands.ts';
 
 /** How long a suspect may keep a worker from other tasks. */
@@ -10,7 +10,7 @@ const maxGateWaitMs = 250;
 type Suspect = Pick<NonNullable<TakenTask[5]>, 'losses' | 'maxLosses'>;
 
 export class CrashIsolation {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #record: Suspect;
   readonly #recordBegun: (begun: boolean) => Promise<void>;
   readonly #over = new AbortController();
@@ -18,15 +18,15 @@ export class CrashIsolation {
   #last: Promise<unknown> = Promise.resolve();
 
   /** `recordBegun` records with the validators whether the work is under way. */
-  constructor(tools: CoordinationTools, record: Suspect, recordBegun: (begun: boolean) => Promise<void>) {
-    this.#tools = tools;
+  constructor(store: Store, record: Suspect, recordBegun: (begun: boolean) => Promise<void>) {
+    this.#store = store;
     this.#record = record;
     this.#recordBegun = recordBegun;
   }
 
   /** Resolves with false if other suspects are in the way. */
   async begin(signal: AbortSignal): Promise<boolean> {
-    using late = new Deadline(this.#tools.clock, maxGateWaitMs);
+    using late = new Deadline(this.#store.clock, maxGateWaitMs);
     try {
       await this.#enter(firstOf(signal, late.signal));
       return true;
@@ -59,7 +59,7 @@ export class CrashIsolation {
   async #enter(signal?: AbortSignal): Promise<void> {
     const { losses = 0, maxLosses = usualMaxLosses } = this.#record;
     const over = this.#over.signal;
-    this.#permit = await this.#tools.suspects.enter(losses, maxLosses, firstOf(over, signal));
+    this.#permit = await this.#store.suspects.enter(losses, maxLosses, firstOf(over, signal));
     if (over.aborted) this.#leave();
     over.throwIfAborted();
     await this.#recordBegun(true);

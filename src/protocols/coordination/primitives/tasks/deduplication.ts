@@ -1,7 +1,7 @@
 /** Recognizes commands that are sent again: by the sequence numbers of outboxes, and by the ids of additions. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
-import { type RowReader, table } from '../../machine/rows.ts';
+import type { RowContext, RowDeadline } from '../../../store/declare.ts';
+import { type RowReader, table } from '../../../store/declare.ts';
 import { deadlineKey } from './queue.ts';
 import type { Task } from './task.ts';
 

@@ -6,7 +6,7 @@
  * between, a dependent still waits, or is still failed: it cannot run before each of its dependencies is done.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Payer, table } from '../../machine/rows.ts';
+import { type Payer, table } from '../../../store/declare.ts';
 import type { Cause } from './commands.ts';
 import { deadlineKey } from './queue.ts';
 import { type Changes, payerOf, type TaskStore } from './store.ts';

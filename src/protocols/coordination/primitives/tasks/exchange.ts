@@ -2,8 +2,7 @@
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import { renewed } from '../../machine/sessions.ts';
+import { type Answer, done, renewed } from '../../../store/declare.ts';
 import type { CommandOf, Holder, TakenTask } from './commands.ts';
 import { assignAll } from './scheduler.ts';
 import type { TaskStore } from './store.ts';

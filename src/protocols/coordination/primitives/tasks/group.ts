@@ -6,8 +6,8 @@
  * A group has a row only while it has open tasks or limits of its own, or its rate has not recovered.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
-import { type Payer, table } from '../../machine/rows.ts';
+import type { RowContext, RowDeadline } from '../../../store/declare.ts';
+import { type Payer, table } from '../../../store/declare.ts';
 import type { Queue } from './queue.ts';
 import { deadlineKey } from './queue.ts';
 import { isOpen, rankOf, type Task } from './task.ts';

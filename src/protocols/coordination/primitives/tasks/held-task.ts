@@ -12,14 +12,21 @@ import type { Activity, Facts, TraceContext, Work } from '../../../../base/repor
 import { ignorePromise, isThenable, neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { decodeStored, parseReply } from '../../client/answers.ts';
-import { encodedWithin } from '../../client/arguments.ts';
-import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
-import { grantLost, type Lease, type LossReason, lossReasonOf } from '../../client/lease.ts';
-import type { KeptLease } from '../../client/session.ts';
-import { isSuspect } from '../../client/suspects.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { KeptLease, Store } from '../../../store/store.ts';
+import {
+  decodeStored,
+  encodedWithin,
+  grantLost,
+  isExpected,
+  isSuspect,
+  type Lease,
+  type LossReason,
+  lossReasonOf,
+  parseReply,
+  type RetryOptions,
+  type Sent,
+} from '../../../store/store.ts';
 import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
 import { CrashIsolation } from './crash-isolation.ts';
 import { failureOf, isLossOf } from './failure.ts';
@@ -45,7 +52,7 @@ export interface Slots {
 
 /** The same for all tasks that were taken together. */
 export interface HeldTaskParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly queue: string;
   /** The worker's id. */
   readonly id: string;
@@ -109,7 +116,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly #isolation: CrashIsolation | undefined;
 
   constructor(parts: HeldTaskParts, record: TakenRecord) {
-    const { tools } = parts;
+    const { store } = parts;
     this.#parts = parts;
     this.#record = record;
     this.key = record.key;
@@ -117,7 +124,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     this.group = record.group || undefined;
     this.#position = record.position ?? 0;
     if (isSuspect(record.losses ?? 0, record.maxLosses))
-      this.#isolation = new CrashIsolation(tools, record, (begun) =>
+      this.#isolation = new CrashIsolation(store, record, (begun) =>
         this.#submit(this.#command('renew', { begun }), this.#retryOptions),
       );
     this.isPrepared = referenceIn(record.input) === undefined && this.#isolation === undefined;
@@ -126,11 +133,11 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     this.addedBy = record.addedBy;
     this.token = record.token;
     const addedIn = record.trace === undefined ? undefined : { traceparent: record.trace };
-    this.#activity = tools.telemetry?.begin(
+    this.#activity = store.telemetry?.begin(
       workOn(parts.queue, 'process', { 'messaging.message.id': record.key }, addedIn),
     );
     this.trace = this.#activity?.trace ?? addedIn;
-    this.#lease = tools.sessions.keep({
+    this.#lease = store.sessions.keep({
       what: 'a task',
       leaseMs: parts.leaseMs,
       lease: parts.lease,
@@ -157,7 +164,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
    * meanwhile, has to wait elsewhere, or its input cannot be read. If `signal` aborts, gives the task back and throws.
    */
   async prepare(signal: AbortSignal): Promise<boolean> {
-    const { client } = this.#parts.tools;
+    const { client } = this.#parts.store;
     const retrying = { signal: firstOf(signal, this.signal), withinMs: fetchMs, retryUnsent: true, needsArchive: true };
     try {
       if (this.#isolation === undefined || (await this.#isolation.begin(retrying.signal))) {
@@ -256,8 +263,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   async #ask(question: string, over: AbortSignal): Promise<Value> {
-    const { tools, queue } = this.#parts;
-    const { position, answer } = await tools.client.until({
+    const { store, queue } = this.#parts;
+    const { position, answer } = await store.client.until({
       topic: changesOf(queue),
       key: this.key,
       everyMs: askAgainMs,
@@ -277,7 +284,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   async #askOnce(question: string, signal: AbortSignal): Promise<v.InferOutput<typeof askReply>> {
-    const { client } = this.#parts.tools;
+    const { client } = this.#parts.store;
     const command = this.#command('ask', { question, position: this.#position });
     return parseReply(askReply, this.#accepted(await client.submit(command, { signal })));
   }
@@ -306,7 +313,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   #report(error: unknown, doing: string): void {
     if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
-      this.#parts.tools.onError(error, `${doing} task '${this.key}'`);
+      this.#parts.store.onError(error, `${doing} task '${this.key}'`);
   }
 
   #decide(decision: () => Sent | undefined): void {
@@ -360,9 +367,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   /** A cancelled task counts in its group until its worker has stopped. */
   #freeSlot(): void {
-    const { tools, queue, id } = this.#parts;
+    const { store, queue, id } = this.#parts;
     if (this.#record.group === undefined) return;
-    tools.client
+    store.client
       .repeat({ kind: 'tasks.leave', queue, id, token: this.token })
       .catch((error: unknown) => this.#report(error, 'leaving'));
   }
@@ -379,7 +386,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   async #submit(command: Sent, options?: RetryOptions): Promise<void> {
-    this.#accepted(await this.#parts.tools.client.repeat(command, options));
+    this.#accepted(await this.#parts.store.client.repeat(command, options));
   }
 
   #accepted(answer: Answer): Value {

@@ -3,8 +3,8 @@
  * of `workers` and one deadline, which is that of the lowest task number among them.
  */
 
-import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
-import { endHolding, onSession } from '../../machine/sessions.ts';
+import type { RowContext, RowDeadline } from '../../../store/declare.ts';
+import { endHolding, onSession } from '../../../store/declare.ts';
 import { type Holder, maxExchanged } from './commands.ts';
 import type { Task } from './task.ts';
 import { roles, type Worker, type WorkerKey, workers } from './workers.ts';

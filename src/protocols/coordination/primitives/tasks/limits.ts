@@ -1,10 +1,8 @@
 /** Pauses a queue, and sets the limits of its groups. `group.ts` enforces them. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import type { RowDeadline } from '../../machine/row-reducer.ts';
-import { table } from '../../machine/rows.ts';
-import { onSession } from '../../machine/sessions.ts';
+import type { RowDeadline } from '../../../store/declare.ts';
+import { type Answer, done, onSession, table } from '../../../store/declare.ts';
 import type { CommandOf } from './commands.ts';
 import { groups } from './group.ts';
 import type { Queue, Review } from './queue.ts';

@@ -1,7 +1,8 @@
 /** Lists that span the queues whose names start with a prefix. They reject like `Ordering.query`. */
-import { parseReply } from '../../client/answers.ts';
-import type { CommandClient } from '../../client/client.ts';
-import type { ReadOptions } from '../../client/ordering.ts';
+
+import type { ReadOptions } from '../../../store/options.ts';
+import type { CommandClient } from '../../../store/store.ts';
+import { parseReply } from '../../../store/store.ts';
 import { maxPageQuestions, openQuestions, queuesPage, taskPage, taskStates } from './commands.ts';
 import { accepted } from './refusals.ts';
 import type { TaskQuestion, TaskQueueStatus } from './tasks.ts';

@@ -3,8 +3,8 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
-import { encodedWithin, encodeInput, givenName } from '../../client/arguments.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+import type { Store } from '../../../store/store.ts';
+import { encodedWithin, encodeInput, givenName } from '../../../store/store.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import type { NewTask } from './tasks.ts';
 
@@ -31,25 +31,22 @@ const newTaskArguments = v.object({
 });
 
 /** The stamp in the last key that each node made up. */
-const stamps = new WeakMap<CoordinationTools, number>();
+const stamps = new WeakMap<Store, number>();
 
 /**
  * Returns 32 hexadecimal digits: a rising time stamp, and 72 random bits. Keys that are added together are then
  * neighbours in the validators' index, which changes a few of its pages instead of one for each task.
  */
-function newKey(tools: CoordinationTools): string {
-  const stamp = Math.max((stamps.get(tools) ?? 0) + 1, Math.floor(tools.clock.wallNow()) * 1_024);
-  stamps.set(tools, stamp);
-  return stamp.toString(16).padStart(14, '0') + Buffer.from(tools.rng.bytes(9)).toString('hex');
+function newKey(store: Store): string {
+  const stamp = Math.max((stamps.get(store) ?? 0) + 1, Math.floor(store.clock.wallNow()) * 1_024);
+  stamps.set(store, stamp);
+  return stamp.toString(16).padStart(14, '0') + Buffer.from(store.rng.bytes(9)).toString('hex');
 }
 
 /** Returns a random id for `addId`. */
-export const newAddId = ({ rng }: CoordinationTools): number => Buffer.from(rng.bytes(6)).readUIntBE(0, 6);
+export const newAddId = ({ rng }: Store): number => Buffer.from(rng.bytes(6)).readUIntBE(0, 6);
 
-function checkCombination(
-  { clock }: CoordinationTools,
-  { key, after, notBefore, delayMs, replace }: NewTask<unknown>,
-): void {
+function checkCombination({ clock }: Store, { key, after, notBefore, delayMs, replace }: NewTask<unknown>): void {
   const refuse = (field: string, problem: string): never => {
     throw invalid('The task cannot be added', { [field]: problem });
   };
@@ -65,10 +62,10 @@ function checkCombination(
 }
 
 /** Encodes a task for the validators. Throws the same argument errors as `add`. */
-export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
+export function newTaskCommand(store: Store, task: NewTask<unknown>): NewTaskCommand {
   checkCall('a task', newTaskArguments, task);
-  checkCombination(tools, task);
-  const { input, key = newKey(tools), priority = 0, after = [], notBefore = 0 } = task;
+  checkCombination(store, task);
+  const { input, key = newKey(store), priority = 0, after = [], notBefore = 0 } = task;
   const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
   compileCriteria(task.for);
   return {
@@ -80,7 +77,7 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
     ...(task.group !== undefined && { group: task.group }),
     ...(task.delayMs !== undefined && { delayMs: Math.ceil(task.delayMs) }),
-    ...(task.replace && { replace: true, addId: newAddId(tools) }),
+    ...(task.replace && { replace: true, addId: newAddId(store) }),
     input: encodeInput('The input of a task', input),
     notBefore: Math.max(0, Math.ceil(Number(notBefore))),
     // The encoding is canonical, so that tasks with equal criteria share one ready list.
@@ -89,11 +86,11 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
 }
 
 /** Encodes a task that an outbox has kept. Whichever node sends the message `origin`, it is one addition. */
-export function keptTaskCommand(tools: CoordinationTools, task: NewTask<unknown>, origin: string): NewTaskCommand {
+export function keptTaskCommand(store: Store, task: NewTask<unknown>, origin: string): NewTaskCommand {
   // A stored outbox may hold any number, and what was accepted must be sent.
   const notBefore =
     typeof task.notBefore === 'number' ? new Date(Math.max(0, Math.ceil(task.notBefore))) : task.notBefore;
-  const command = newTaskCommand(tools, { ...task, notBefore });
+  const command = newTaskCommand(store, { ...task, notBefore });
   return { ...command, addId: hash('sha256', origin, 'buffer').readUIntBE(0, 6) };
 }
 

@@ -9,17 +9,16 @@ import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { parseReply } from '../../client/answers.ts';
+import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
+import type { RetryOptions, Sent, Store } from '../../../store/store.ts';
 import {
   checkNames,
   encodedWithin,
   orderingArguments,
+  parseReply,
   readArguments,
   signalArguments,
-} from '../../client/arguments.ts';
-import type { RetryOptions, Sent } from '../../client/client.ts';
-import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
+} from '../../../store/store.ts';
 import {
   answerArguments,
   deleteArguments,
@@ -64,7 +63,7 @@ interface Abortable {
 }
 
 export class OrderedTasks implements TaskQueues {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #held: Held = new Map();
   readonly #taking = new Set<Promise<void>>();
   readonly #draining = new AbortController();
@@ -72,9 +71,9 @@ export class OrderedTasks implements TaskQueues {
   #prepared: Promise<void> = Promise.resolve();
   #preparing = 0;
 
-  constructor(tools: CoordinationTools) {
-    this.#tools = tools;
-    heldBy.set(tools.client, this.#held);
+  constructor(store: Store) {
+    this.#store = store;
+    heldBy.set(store.client, this.#held);
   }
 
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions): Tasks<Input, Result> {
@@ -82,7 +81,7 @@ export class OrderedTasks implements TaskQueues {
     // Only reported, because existing programs may pass anything here.
     const unknown = unknownIn(options ?? {}, { ...queueArguments.entries, perGroup: true }, 'a queue');
     if (Object.keys(unknown).length > 0)
-      this.#tools.onError(
+      this.#store.onError(
         invalid('These options have no effect. Limits belong in perGroup', unknown),
         `tasks of '${queue}'`,
       );
@@ -92,7 +91,7 @@ export class OrderedTasks implements TaskQueues {
       options?.perGroup === undefined ? undefined : checkCall('perGroup', limitsArguments, options.perGroup);
     const [draining, stopping] = [this.#draining.signal, this.#stopping.signal];
     const shared = {
-      tools: this.#tools,
+      store: this.#store,
       held: this.#held,
       taking: this.#taking,
       draining,
@@ -117,25 +116,25 @@ export class OrderedTasks implements TaskQueues {
 
   async openQuestions(options?: ReadOptions, prefix = ''): Promise<readonly TaskQuestion[]> {
     checkCall('openQuestions', readArguments, options);
-    return listQuestions(this.#tools.client, prefix, options);
+    return listQuestions(this.#store.client, prefix, options);
   }
 
   /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
   async drain(): Promise<void> {
     this.#draining.abort(stopped());
     const worked = [...this.#held].filter(([, isWorked]) => isWorked);
-    await within(this.#tools.clock, drainMs, Promise.all(worked.map(([task]) => task.over)));
+    await within(this.#store.clock, drainMs, Promise.all(worked.map(([task]) => task.over)));
   }
 
   async queues(options?: ReadOptions, prefix = ''): Promise<readonly TaskQueueStatus[]> {
     checkCall('queues', readArguments, options);
-    return listQueues(this.#tools.client, prefix, options);
+    return listQueues(this.#store.client, prefix, options);
   }
 
   /** Releases all tasks that this process holds, and those on their way to it. They would count it as a lost worker. */
   async stop(): Promise<void> {
     for (const one of [this.#draining, this.#stopping]) one.abort(stopped());
-    const left = within(this.#tools.clock, giveBackMs, Promise.all(this.#taking));
+    const left = within(this.#store.clock, giveBackMs, Promise.all(this.#taking));
     await Promise.all([left, ...[...this.#held.keys()].map((task) => task.stop())]);
   }
 }
@@ -149,7 +148,7 @@ interface QueueParts extends Omit<TakerParts, 'ensureLimits'> {
 
 class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   readonly name: string;
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #fields: QueueFields;
   readonly #taker: Taker<Input, Result>;
   readonly #reader: TaskReader<Input, Result>;
@@ -161,14 +160,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   #unsetLimits: GroupLimits | undefined;
 
   constructor({ stopping, inOrder, perGroup, ...parts }: QueueParts) {
-    const { tools, fields, draining } = parts;
+    const { store, fields, draining } = parts;
     this.#inOrder = inOrder;
     this.#unsetLimits = perGroup;
     this.name = fields.queue;
-    this.#tools = tools;
+    this.#store = store;
     this.#fields = fields;
     this.#taker = new Taker({ ...parts, ensureLimits: (options) => this.#ensureLimits(options) });
-    this.#reader = new TaskReader(tools.client, fields.queue);
+    this.#reader = new TaskReader(store.client, fields.queue);
     this.#draining = draining;
     this.#stopping = stopping;
   }
@@ -179,16 +178,16 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     checkCall('tasks.add', orderingArguments, options);
     const isOne = !Array.isArray(given);
     const all = isOne ? [given as NewTask<Input>] : (given as readonly NewTask<Input>[]);
-    const tasks = all.map((one) => newTaskCommand(this.#tools, one));
+    const tasks = all.map((one) => newTaskCommand(this.#store, one));
     // Only a key that the user chose can be that of a cancelled task.
-    for (const [at, task] of tasks.entries()) if (all[at]?.key !== undefined) task.addId ??= newAddId(this.#tools);
+    for (const [at, task] of tasks.entries()) if (all[at]?.key !== undefined) task.addId ??= newAddId(this.#store);
     const work = () => workOn(this.name, 'send', { 'messaging.batch.message_count': tasks.length });
-    await during(this.#tools.telemetry, work, (trace) => {
+    await during(this.#store.telemetry, work, (trace) => {
       return this.#inOrder(this.#unsetLimits && this.#ensureLimits(options), async () => {
         const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
         for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
           part = firstPart(added, at);
-          const { epoch } = this.#tools;
+          const { epoch } = this.#store;
           await this.#submit(
             { kind: 'tasks.add', ...this.#fields, tasks: part, epoch },
             { ...options, lane: `tasks ${this.name}` },
@@ -208,7 +207,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     this.#draining.throwIfAborted();
     const { concurrency = 1, signal, ...takeOptions } = options;
     const { leaseMs = defaultLeaseMs } = takeOptions;
-    const parts = { tools: this.#tools, taker: this.#taker, draining: this.#draining };
+    const parts = { store: this.#store, taker: this.#taker, draining: this.#draining };
     await new WorkerPool({ ...parts, handler, takeOptions, leaseMs, concurrency, signal }).run();
   }
 
@@ -221,7 +220,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
     checkCall('tasks.take', takeArguments, options);
     const { wait = true, timeoutMs, signal, ...rest } = options;
-    return this.#taker.take(rest, firstOf(this.#draining, signal), this.#tools.client.timeoutOf(timeoutMs), wait);
+    return this.#taker.take(rest, firstOf(this.#draining, signal), this.#store.client.timeoutOf(timeoutMs), wait);
   }
 
   async get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined> {
@@ -241,7 +240,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   watch(options: Abortable = {}): AsyncIterable<TaskInfo<Input, Result>> {
     checkCall('tasks.watch', signalArguments, options);
-    this.#tools.client.assertRunning();
+    this.#store.client.assertRunning();
     return closable(options.signal, (over) => this.#reader.watch(over));
   }
 
@@ -323,14 +322,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   }
 
   async #submit(command: Sent, options: RetryOptions | undefined): Promise<Value> {
-    return accepted(await this.#tools.client.repeat({ ...command, queue: this.name }, options), errorMessages);
+    return accepted(await this.#store.client.repeat({ ...command, queue: this.name }, options), errorMessages);
   }
 
   async *#work(options: WorkerOptions): AsyncGenerator<Task<Input, Result>, void> {
     const { concurrency = 1, signal, ...takeOptions } = options;
     const either = firstOf(this.#draining, signal);
     const open = new Set<Promise<void>>();
-    const turns = new Turns(this.#tools.clock);
+    const turns = new Turns(this.#store.clock);
     try {
       for (;;) {
         const task = (await this.#taker.take(takeOptions, either, undefined, true)) as Task<Input, Result>;
@@ -356,14 +355,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   /** Resolves when the worker is free to take another task. */
   #ended(task: Task<Input, Result>, finished: Promise<void>): Promise<void> {
     const reported = finished.catch((error: unknown) => this.#taker.onError(error));
-    return hasLeft(this.#tools.clock, reported, task.signal);
+    return hasLeft(this.#store.clock, reported, task.signal);
   }
 }
 
-const heldBy = new WeakMap<CoordinationTools['client'], Held>();
+const heldBy = new WeakMap<Store['client'], Held>();
 
 /** Returns the task that this node holds under a token. */
-export const heldTask = ({ client }: CoordinationTools, token: number): HeldTask | undefined =>
+export const heldTask = ({ client }: Store, token: number): HeldTask | undefined =>
   heldBy
     .get(client)
     ?.keys()

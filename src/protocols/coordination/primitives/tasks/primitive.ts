@@ -1,5 +1,5 @@
-import { byPrefix, handleWithOptions } from '../../client/scope-rules.ts';
 import { definePrimitive } from '../primitive.ts';
+import { byPrefix, handleWithOptions } from '../scope-rules.ts';
 import { OrderedTasks } from './ordered-tasks.ts';
 import { TasksReducer } from './reducer.ts';
 import type { TaskQueues } from './tasks.ts';
@@ -7,6 +7,6 @@ import type { TaskQueues } from './tasks.ts';
 /** Task queues. */
 export const tasks = definePrimitive<TaskQueues, OrderedTasks>({
   reducers: () => [new TasksReducer()],
-  client: ({ tools }) => new OrderedTasks(tools),
+  client: ({ store }) => new OrderedTasks(store),
   scopes: { tasks: handleWithOptions, openQuestions: byPrefix, queues: byPrefix },
 });

@@ -1,7 +1,7 @@
 /** Answers the queries about tasks. Each reads one page of an index. */
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { RowReader } from '../../machine/rows.ts';
+import type { RowReader } from '../../../store/declare.ts';
 import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
 import { groups } from './group.ts';
 import { allLists, queues } from './queue.ts';

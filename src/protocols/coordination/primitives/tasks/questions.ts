@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
+import { type Answer, done } from '../../../store/declare.ts';
 import { type CommandOf, maxQuestions, maxWordedQuestions } from './commands.ts';
 import { refused, tooMany } from './refusals.ts';
 import type { TaskStore } from './store.ts';

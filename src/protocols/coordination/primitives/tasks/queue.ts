@@ -5,8 +5,8 @@
  * and a new retention applies at once to millions of tasks.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
-import { type Payer, table } from '../../machine/rows.ts';
+import type { RowContext, RowDeadline } from '../../../store/declare.ts';
+import { type Payer, table } from '../../../store/declare.ts';
 import { defaultKeepDoneMs, defaultKeepFailedMs, type Keep, keepOpenMs } from './commands.ts';
 import { isReadyList, lists } from './task.ts';
 import type { GroupLimits } from './tasks.ts';

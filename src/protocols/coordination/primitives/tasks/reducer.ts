@@ -1,17 +1,16 @@
 /** Task queues in rows. This file only routes commands and deadlines; `task.ts` describes the rows. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
 import type {
   Leases,
   QuotaClass,
   RowCommandContext,
   RowContext,
   RowDeadline,
+  RowReader,
   RowReducer,
-} from '../../machine/row-reducer.ts';
-import type { RowReader } from '../../machine/rows.ts';
-import { onSession } from '../../machine/sessions.ts';
+} from '../../../store/declare.ts';
+import { type Answer, done, onSession } from '../../../store/declare.ts';
 import { add } from './adding.ts';
 import { type CommandOf, type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
 import { forgetAdded, forgetSent, noteSent, wasSent } from './deduplication.ts';

@@ -1,7 +1,7 @@
 /** Converts the validators' replies about tasks into public types and error messages. */
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { thrownIn } from '../../../../base/thrown.ts';
-import { decodeStored, type ErrorMessages } from '../../client/answers.ts';
+import { decodeStored, type ErrorMessages } from '../../../store/store.ts';
 import type { Cause, TaskRecord } from './commands.ts';
 import type { TaskInfo } from './tasks.ts';
 

@@ -1,6 +1,7 @@
 /** Removes ended tasks, when their time is over or on request. */
-import { type Answer, done } from '../../machine/context.ts';
-import type { RowDeadline } from '../../machine/row-reducer.ts';
+
+import type { RowDeadline } from '../../../store/declare.ts';
+import { type Answer, done } from '../../../store/declare.ts';
 import type { CommandOf, Keep } from './commands.ts';
 import { cancel, giveUp } from './dependencies.ts';
 import { endedLists } from './queue.ts';

@@ -2,8 +2,7 @@
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { RowContext } from '../../machine/row-reducer.ts';
-import type { Payer, Rows } from '../../machine/rows.ts';
+import type { Payer, RowContext, Rows } from '../../../store/declare.ts';
 import { changesOf, type Holder, maxEventValueBytes, readyOf } from './commands.ts';
 import { Group, type Offer } from './group.ts';
 import { Holdings } from './holdings.ts';

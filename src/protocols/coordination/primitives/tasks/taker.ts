@@ -5,12 +5,17 @@ import { isQuorateError } from '../../../../base/errors.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../../../crdt/registry/record.ts';
-import { decodeStored, parseReply } from '../../client/answers.ts';
-import { isExpected } from '../../client/client.ts';
-import { type Lease, leaseFromNow } from '../../client/lease.ts';
-import type { OrderingOptions } from '../../client/ordering.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
+import {
+  decodeStored,
+  isExpected,
+  type Lease,
+  leaseFromNow,
+  newId,
+  parseReply,
+  type Store,
+} from '../../../store/store.ts';
 import {
   criteriaPage,
   exchangeReply,
@@ -60,7 +65,7 @@ export interface QueueFields {
 }
 
 export interface TakerParts {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly fields: QueueFields;
   /** Shared by all queues of this node. */
   readonly held: Held;
@@ -88,7 +93,7 @@ interface Taken {
 }
 
 export class Taker<Input, Result> {
-  readonly #tools: CoordinationTools;
+  readonly #store: Store;
   readonly #fields: QueueFields;
   readonly #parts: TakerParts;
   /** A worker's id is a random part and a count. */
@@ -96,7 +101,7 @@ export class Taker<Input, Result> {
   #ids = 0;
 
   constructor(parts: TakerParts) {
-    this.#tools = parts.tools;
+    this.#store = parts.store;
     this.#fields = parts.fields;
     this.#parts = parts;
   }
@@ -111,9 +116,9 @@ export class Taker<Input, Result> {
     timeoutMs: number | undefined,
     wait: boolean,
   ): Promise<HeldTask<Input, Result> | undefined> {
-    const { tools } = this.#parts;
-    const until = tools.clock.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
-    for (let withinMs = timeoutMs ?? until; withinMs > 0; withinMs = until - tools.clock.now()) {
+    const { store } = this.#parts;
+    const until = store.clock.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
+    for (let withinMs = timeoutMs ?? until; withinMs > 0; withinMs = until - store.clock.now()) {
       const taken = await this.#await({ agent, leaseMs, wait, signal, withinMs });
       if (taken === undefined) break;
       const task = this.#hold(taken, leaseMs, timeoutMs === undefined)[0] as HeldTask<Input, Result>;
@@ -135,9 +140,9 @@ export class Taker<Input, Result> {
   }
 
   #hold({ id, records, lease }: Taken, leaseMs: number, isWorked: boolean, slots?: Slots): HeldTask<Input, Result>[] {
-    const { tools, held, draining } = this.#parts;
+    const { store, held, draining } = this.#parts;
     const onEnd = (ended: HeldTask): void => void held.delete(ended);
-    const parts = { tools, queue: this.#fields.queue, id, slots, lease, leaseMs, draining, onEnd };
+    const parts = { store, queue: this.#fields.queue, id, slots, lease, leaseMs, draining, onEnd };
     return records.map((record) => {
       const task = new HeldTask<Input, Result>(parts, record);
       held.set(task as HeldTask, isWorked);
@@ -147,19 +152,19 @@ export class Taker<Input, Result> {
 
   #newId(): string {
     const count = this.#ids++ % 2 ** 32;
-    if (count === 0) this.#idPrefix = newId(this.#tools).slice(8);
+    if (count === 0) this.#idPrefix = newId(this.#store).slice(8);
     return this.#idPrefix + count.toString(16).padStart(8, '0');
   }
 
   /** Reports an error of background work. A lost task is not an error: another worker continues it. */
   onError(error: unknown): void {
     if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
-      this.#tools.onError(error, `tasks of '${this.#fields.queue}'`);
+      this.#store.onError(error, `tasks of '${this.#fields.queue}'`);
   }
 
   async #await(request: TakeRequest): Promise<Taken | undefined> {
     const { agent, signal, withinMs, batch } = request;
-    const { client, clock } = this.#tools;
+    const { client, clock } = this.#store;
     const topic = readyOf(this.#fields.queue);
     const id = this.#newId();
     const until = clock.now() + withinMs;
@@ -219,7 +224,7 @@ export class Taker<Input, Result> {
     isFirst: boolean,
     within: OrderingOptions,
   ): Promise<Taken | undefined> {
-    const delivered = wait.delivered(this.#tools.clock, request.leaseMs);
+    const delivered = wait.delivered(this.#store.clock, request.leaseMs);
     if (delivered !== undefined) return { id, records: [recordIn(delivered.task)], lease: delivered.lease };
     if (isFirst && !wait.hasNews) return undefined;
     return this.#ask(id, { ...request, batch: undefined }, wait, within);
@@ -229,7 +234,7 @@ export class Taker<Input, Result> {
   async #leave(id: string, { withinMs, leaseMs }: TakeRequest): Promise<void> {
     const retrying = { withinMs: Math.max(withinMs, leaseMs), retryUnsent: true };
     try {
-      await this.#tools.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, retrying);
+      await this.#store.client.repeat({ kind: 'tasks.leave', queue: this.#fields.queue, id }, retrying);
     } catch (error) {
       this.onError(error);
     }
@@ -242,7 +247,7 @@ export class Taker<Input, Result> {
     within: OrderingOptions,
     isAgain = false,
   ): Promise<Taken | undefined> {
-    const { clock, epoch } = this.#tools;
+    const { clock, epoch } = this.#store;
     const { agent, leaseMs, batch } = request;
     let taken: Taken;
     if (wait !== undefined) wait.joined = undefined;
@@ -268,7 +273,7 @@ export class Taker<Input, Result> {
 
   async #takeOne(worker: object, within: OrderingOptions): Promise<TakenRecord[]> {
     const command = { kind: 'tasks.take', ...worker, waitMs: 0 };
-    const answer = await this.#tools.client.submit(command, within);
+    const answer = await this.#store.client.submit(command, within);
     const record = accepted(answer, errorMessages);
     return record === undefined ? [] : [parseReply(taskRecord, record)];
   }
@@ -283,7 +288,7 @@ export class Taker<Input, Result> {
     const { reports, count } = batch;
     const ended = reports.map(({ task, number, result }) => [number, task.token, result]);
     const command = { kind: 'tasks.exchange', ...worker, ended, count, ...(wait && { waitMs: maxWaitMs }) };
-    const answer = await this.#tools.client.submit(command, within);
+    const answer = await this.#store.client.submit(command, within);
     if (wait && isFull(answer)) return this.#exchange(worker, batch, lease, undefined, within);
     // One result may be to blame, for which the store has no room. Each then gets an answer of its own.
     const [losses, tasks, joined] =
@@ -300,7 +305,7 @@ export class Taker<Input, Result> {
   /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next. */
   async #criteriaFor(agent: AgentId, within: OrderingOptions): Promise<Uint8Array[]> {
     const query = { kind: 'tasks.criteria', queue: this.#fields.queue };
-    const pages = this.#tools.client.pages(query, criteriaPage, ({ next }) => next, within);
+    const pages = this.#store.client.pages(query, criteriaPage, ({ next }) => next, within);
     const met: Uint8Array[] = [];
     for await (const { criteria } of pages) {
       met.push(...criteria.filter((one) => this.#meets(agent, one)));
@@ -310,7 +315,7 @@ export class Taker<Input, Result> {
   }
 
   #meets(agent: AgentId, criteria: Uint8Array): boolean {
-    const record = this.#tools.locate(agent) as AgentRecord | undefined;
+    const record = this.#store.locate(agent) as AgentRecord | undefined;
     if (record === undefined) return false;
     // The criteria are invalid if another version or a malicious node added the task.
     const tests = attempt(() => compileCriteria(decodeStored(criteria)), isQuorateError);

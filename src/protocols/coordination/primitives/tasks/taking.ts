@@ -1,9 +1,8 @@
 /** How workers get tasks, and how they lose them. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { isSuspect, usualMaxLosses } from '../../client/suspects.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import { renewed } from '../../machine/sessions.ts';
+import { type Answer, done, renewed } from '../../../store/declare.ts';
+import { isSuspect, usualMaxLosses } from '../../../store/store.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxExchanged } from './commands.ts';
 import { giveUp } from './dependencies.ts';

@@ -1,8 +1,7 @@
 /** The commands that change one task: those of its holder, and those that any node may send. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../machine/context.ts';
-import { renewed } from '../../machine/sessions.ts';
+import { type Answer, done, renewed } from '../../../store/declare.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxBackoffMs } from './commands.ts';
 import { cancel, fail, finish, spreadFrom } from './dependencies.ts';

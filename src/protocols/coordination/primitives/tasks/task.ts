@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type RowReader, table } from '../../machine/rows.ts';
+import { type RowReader, table } from '../../../store/declare.ts';
 import {
   type Cause,
   type Holder,

@@ -5,7 +5,7 @@ import type { TraceContext } from '../../../../base/reporting/telemetry.ts';
 import type { Thrown } from '../../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
-import type { InScope, OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import type { InScope, OrderingOptions, ReadOptions } from '../../../store/options.ts';
 
 export interface TaskQueues {
   /**

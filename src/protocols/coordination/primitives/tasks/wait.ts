@@ -2,9 +2,8 @@
 import type * as v from 'valibot';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
-import { parseReply } from '../../client/answers.ts';
-import type { TopicListener } from '../../client/keyed-waits.ts';
-import { type Lease, leaseAfter, leftOf } from '../../client/lease.ts';
+import type { TopicListener } from '../../../store/store.ts';
+import { type Lease, leaseAfter, leftOf, parseReply } from '../../../store/store.ts';
 import { readyEvent, type TakenTask } from './commands.ts';
 
 /** A task that arrives with less of its lease is confirmed first, which renews that. */

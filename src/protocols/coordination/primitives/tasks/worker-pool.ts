@@ -11,9 +11,9 @@ import type { Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
-import { underLease } from '../../client/lease.ts';
-import type { CoordinationTools } from '../../client/tools.ts';
-import type { Answer } from '../../machine/context.ts';
+import type { Answer } from '../../../store/declare.ts';
+import type { Store } from '../../../store/store.ts';
+import { underLease } from '../../../store/store.ts';
 import { maxExchanged } from './commands.ts';
 import type { HeldTask, Slots } from './held-task.ts';
 import type { Batch, Report, Taker } from './taker.ts';
@@ -25,7 +25,7 @@ const maxReportBytes = 24 * 1024;
 const abortGraceMs = 5_000;
 
 export interface PoolParts<Input, Result> {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly taker: Taker<Input, Result>;
   readonly handler: (task: HeldTask<Input, Result>) => Result | PromiseLike<Result>;
   readonly takeOptions: TakeOptions;
@@ -64,7 +64,7 @@ export class WorkerPool<Input, Result> implements Slots {
 
   /** Works until the signal aborts or the mesh stops, and the tasks have ended. Rejects if taking fails. */
   async run(): Promise<void> {
-    const turns = new Turns(this.#parts.tools.clock);
+    const turns = new Turns(this.#parts.store.clock);
     const stir = (): void => this.#stir?.();
     this.#over.addEventListener('abort', stir);
     for (;;) {
@@ -78,7 +78,7 @@ export class WorkerPool<Input, Result> implements Slots {
       await turns.wait();
     }
     this.#over.removeEventListener('abort', stir);
-    this.#parts.tools.sessions.closeIdle();
+    this.#parts.store.sessions.closeIdle();
     if (!endsNormally(this.#over.reason, this.#parts.signal)) throw this.#over.reason;
   }
 
@@ -98,7 +98,7 @@ export class WorkerPool<Input, Result> implements Slots {
     if (!this.#open.has(task)) return;
     this.#open.set(
       task,
-      this.#parts.tools.clock.after(abortGraceMs, () => this.#free(task)),
+      this.#parts.store.clock.after(abortGraceMs, () => this.#free(task)),
     );
   }
 
@@ -177,16 +177,16 @@ export class WorkerPool<Input, Result> implements Slots {
   }
 
   async #work(task: HeldTask<Input, Result>): Promise<void> {
-    const { tools, taker, handler, leaseMs } = this.#parts;
+    const { store, taker, handler, leaseMs } = this.#parts;
     const onError = (error: unknown): void => taker.onError(error);
     try {
       if (!task.isPrepared && !(await task.prepare(this.#over))) return;
       const work = async (): Promise<Result> => task.within(() => handler(task));
       // Not `task.finish(result)`: a handler that finishes its own task would then wait for itself.
-      await underLease(work, `The work on task '${task.key}'`, leaseMs, tools, onError).then(
+      await underLease(work, `The work on task '${task.key}'`, leaseMs, store, onError).then(
         (result) => task.handOver(result),
         (error: unknown) => {
-          tools.onThrown?.(error, `The work on task '${task.key}'`);
+          store.onThrown?.(error, `The work on task '${task.key}'`);
           return task.fail(error);
         },
       );

@@ -1,7 +1,7 @@
 /** The rows of the workers that hold a task or wait for one. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
-import { type RowReader, table } from '../../machine/rows.ts';
+import type { RowContext, RowDeadline } from '../../../store/declare.ts';
+import { type RowReader, table } from '../../../store/declare.ts';
 import type { Holder } from './commands.ts';
 import type { Queue } from './queue.ts';
 import { deadlineKey } from './queue.ts';

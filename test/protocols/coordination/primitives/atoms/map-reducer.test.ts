@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { MapReducer } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const bytes = (value: unknown): Uint8Array => new Uint8Array(encodePayload(value, 65_536));

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { MapChange } from '../../../../../src/protocols/coordination/primitives/atoms/atoms.ts';
 import { MapReducer } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 function subject() {
   const shared = new SharedOrder([new MapReducer()]);

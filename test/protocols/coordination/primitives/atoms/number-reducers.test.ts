@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { MemoryNumberReducer } from '../../../../../src/migrate/format-6/numbers.ts';
 import { converters } from '../../../../../src/migrate/reducers.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
   CounterReducer,
   SequenceReducer,
 } from '../../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const machine = (tree?: RowTree): CoordinationMachine =>

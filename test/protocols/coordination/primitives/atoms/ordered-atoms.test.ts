@@ -6,10 +6,10 @@ import {
   SequenceReducer,
 } from '../../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { atomsOver } from '../../../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
-import { localNode, SharedOrder } from '../../local-tools.ts';
+import { localNode, SharedOrder } from '../../../store/local-store.ts';
 
 const reducers = () => [new SequenceReducer(), new CounterReducer(), new MapReducer()];
-const alone = (): Atoms => atomsOver(localNode(reducers()).tools);
+const alone = (): Atoms => atomsOver(localNode(reducers()).store);
 
 test('numbers are reserved in ranges', async () => {
   const ids = alone().sequence('ids');
@@ -36,9 +36,9 @@ test('a counter counts, and says so when it cannot', async () => {
 
 test('an unknown outcome is told as such, and leaves a gap at most', async () => {
   const shared = new SharedOrder(reducers());
-  const tools = shared.node();
-  const ids = atomsOver(tools).sequence('ids');
-  shared.fail(tools.self, 'after', 'before');
+  const store = shared.node();
+  const ids = atomsOver(store).sequence('ids');
+  shared.fail(store.self, 'after', 'before');
   await expect(ids.next()).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' });
   await expect(ids.next()).rejects.toMatchObject({ code: 'NO_QUORUM' });
   expect(await ids.next()).toBe(2);
@@ -101,7 +101,7 @@ describe('maps', () => {
 
   test('of many that swap at once, each version is won by one', async () => {
     const shared = new SharedOrder(reducers());
-    const nodes = [shared.node(), shared.node(), shared.node()].map((tools) => atomsOver(tools));
+    const nodes = [shared.node(), shared.node(), shared.node()].map((store) => atomsOver(store));
     const increment = async (atoms: Atoms): Promise<void> => {
       const map = atoms.map<number>('m');
       for (let done = 0; done < 20; ) {

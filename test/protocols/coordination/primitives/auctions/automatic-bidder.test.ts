@@ -4,7 +4,7 @@ import { createIdentity, type Identity } from '../../../../../src/base/identity/
 import type { BidAnswer } from '../../../../../src/protocols/coordination/primitives/auctions/auctions.ts';
 import { OrderedAuctions } from '../../../../../src/protocols/coordination/primitives/auctions/ordered-auctions.ts';
 import { AuctionReducer } from '../../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 const bidMs = 1_000;
 const sealed = { resource: 'gpu', mechanism: 'sealedBidSecondPrice', reserve: 100, bidMs } as const;

@@ -6,9 +6,9 @@ import { createIdentity, type Identity } from '../../../../../src/base/identity/
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine, tickCommand } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { AuctionReducer } from '../../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
 import { commitmentOf, sealBid } from '../../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
+import { CoordinationMachine, tickCommand } from '../../../../../src/protocols/store/machine/machine.ts';
 
 const rng = seededRng(7);
 const identities = new Map<NodeId, Identity>();

@@ -11,7 +11,7 @@ import type {
 import { OrderedAuctions } from '../../../../../src/protocols/coordination/primitives/auctions/ordered-auctions.ts';
 import { AuctionReducer } from '../../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
 import { readAuctionCertificate } from '../../../../../src/protocols/coordination/primitives/auctions/statement.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 const bidMs = 1_000;
 const sealed = { resource: 'gpu', mechanism: 'sealedBidSecondPrice', reserve: 100, bidMs } as const;

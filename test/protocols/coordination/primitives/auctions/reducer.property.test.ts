@@ -5,10 +5,10 @@ import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { AuctionView } from '../../../../../src/protocols/coordination/primitives/auctions/record.ts';
 import { AuctionReducer } from '../../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
 import { commitmentOf } from '../../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 import { travels } from '../../../../travels.ts';
 import {
   alice,

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import { maxAnswerBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
 import * as limits from '../../../../../src/protocols/coordination/primitives/auctions/limits.ts';
+import { maxAnswerBytes } from '../../../../../src/protocols/store/machine/limits.ts';
 import { alice, bob, carol, code, dutchTerms, englishTerms, firstPriceTerms, Log, sealedTerms } from './log.ts';
 
 describe('sealed bids', () => {

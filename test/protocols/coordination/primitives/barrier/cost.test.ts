@@ -1,7 +1,7 @@
 /** What barrier commands cost the validators is charged to their client, whose budget in a batch then limits it. */
 import { expect, test } from 'vitest';
 import { defaultParameters } from '../../../../../src/protocols/pbft/group.ts';
-import { countRowAccess } from '../../machine/row-access.ts';
+import { countRowAccess } from '../../../store/machine/row-access.ts';
 import { At, identityOf, nobody, Table } from './table.ts';
 
 /** How many commands like the last one a client may run in a batch, not counting their results. */

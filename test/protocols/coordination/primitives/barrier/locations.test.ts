@@ -8,7 +8,7 @@ import { reportLocations } from '../../../../../src/protocols/coordination/primi
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { simulateMesh } from '../../../../../src/testing.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 import { At, identityOf, Table, verify } from './table.ts';
 
 const [validator, ada, bo, liar] = [identityOf(1), identityOf(2), identityOf(3), identityOf(4)];

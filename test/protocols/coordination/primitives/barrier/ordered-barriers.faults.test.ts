@@ -9,7 +9,7 @@ import { type Rng, seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { Barrier, BarrierPassage } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { ManualClock, SharedOrder } from '../../local-tools.ts';
+import { ManualClock, SharedOrder } from '../../../store/local-store.ts';
 import { identityOf, verify } from './table.ts';
 
 type End =
@@ -98,10 +98,10 @@ describe('barriers among faults', () => {
       const people: Person[] = [];
       const onLost = seed % 2 === 0 ? 'wait' : 'break';
       for (let n = 0; n < 3; n++) {
-        const tools = order.node(identityOf(n));
+        const store = order.node(identityOf(n));
         const options = { id: 'b', participants: 3, onLost, leaseMs: 3_000, deadlineMs: 8_000 } as const;
-        const barriers = new OrderedBarriers(tools);
-        people.push({ id: tools.self, barrier: await barriers.barrier(options), ends: [] });
+        const barriers = new OrderedBarriers(store);
+        people.push({ id: store.self, barrier: await barriers.barrier(options), ends: [] });
       }
       try {
         for (let rounds = 0; rounds < 6; rounds++) await round(order, rng, people);

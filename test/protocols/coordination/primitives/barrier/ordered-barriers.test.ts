@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../../../src/base/errors.ts';
-import type { CoordinationTools } from '../../../../../src/protocols/coordination/client/tools.ts';
 import type { Barrier, BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { localNode, ManualClock, SharedOrder, settle } from '../../local-tools.ts';
+import type { Store } from '../../../../../src/protocols/store/store.ts';
+import { localNode, ManualClock, SharedOrder, settle } from '../../../store/local-store.ts';
 import { identityOf, verify } from './table.ts';
 
 interface Person {
-  readonly tools: CoordinationTools;
+  readonly store: Store;
   readonly barriers: OrderedBarriers;
   readonly barrier: Barrier;
 }
@@ -16,16 +16,16 @@ interface Person {
 async function meet(
   options: Omit<BarrierOptions, 'id'>,
   people = 2,
-  agents?: Map<string, { node: CoordinationTools['self']; zone: string }>,
+  agents?: Map<string, { node: Store['self']; zone: string }>,
 ): Promise<{ order: SharedOrder; clock: ManualClock; all: Person[] }> {
   const clock = new ManualClock();
   const order = new SharedOrder([new BarrierReducer(verify)], clock);
   const all: Person[] = [];
   for (let n = 0; n < people; n++) {
     const plain = order.node(identityOf(n));
-    const tools = agents === undefined ? plain : { ...plain, locate: (agent: string) => agents.get(agent) };
-    const barriers = new OrderedBarriers(tools);
-    all.push({ tools, barriers, barrier: await barriers.barrier({ id: 'b', ...options }) });
+    const store = agents === undefined ? plain : { ...plain, locate: (agent: string) => agents.get(agent) };
+    const barriers = new OrderedBarriers(store);
+    all.push({ store, barriers, barrier: await barriers.barrier({ id: 'b', ...options }) });
   }
   return { order, clock, all };
 }
@@ -57,8 +57,8 @@ describe('arriving', () => {
   });
 
   test('in one process, each participant by its own name', async () => {
-    const { tools } = localNode([new BarrierReducer(verify)]);
-    const barriers = new OrderedBarriers(tools);
+    const { store } = localNode([new BarrierReducer(verify)]);
+    const barriers = new OrderedBarriers(store);
     const barrier = await barriers.barrier({ id: 'b', participants: ['a', 'b'] });
     await expect(barrier.arrive()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     const a = barrier.arrive({ as: 'a' });
@@ -166,7 +166,7 @@ describe('giving up', () => {
     const [first, second] = all as [Person, Person];
     const waiting = caught(first.barrier.arrive({ timeoutMs: 1_000 }));
     await settle();
-    order.deafen(first.tools.self);
+    order.deafen(first.store.self);
     const passage = await second.barrier.arrive();
     await clock.advance(1_000);
     expect(await waiting).toEqual({ value: passage });
@@ -176,7 +176,7 @@ describe('giving up', () => {
     const { order, clock, all } = await meet({ participants: 1 });
     const [first, second] = all as [Person, Person];
     await second.barrier.arrive();
-    order.fail(first.tools.self, 'later');
+    order.fail(first.store.self, 'later');
     const waiting = caught(first.barrier.arrive({ timeoutMs: 20 }));
     await clock.advance(20);
     expect(await waiting).toEqual(error('TIMED_OUT', { withdrawn: true }));
@@ -185,7 +185,7 @@ describe('giving up', () => {
   test('a withdrawal that nobody confirms is said to be so, and a late arrival does not count', async () => {
     const { order, clock, all } = await meet({ participants: 2 });
     const [first, second] = all as [Person, Person];
-    order.fail(first.tools.self, 'later');
+    order.fail(first.store.self, 'later');
     const waiting = caught(first.barrier.arrive({ timeoutMs: 20 }));
     await clock.advance(20);
     expect(await waiting).toEqual(error('TIMED_OUT', { withdrawn: true }));
@@ -193,7 +193,7 @@ describe('giving up', () => {
     expect(await second.barrier.status()).toMatchObject({ arrivedCount: 0 });
     const unsure = caught(first.barrier.arrive({ timeoutMs: 20 }));
     await settle();
-    order.fail(first.tools.self, 'before');
+    order.fail(first.store.self, 'before');
     await clock.advance(20);
     expect(await unsure).toEqual(error('TIMED_OUT', { withdrawn: false }));
   });
@@ -203,11 +203,11 @@ describe('when replies and events are lost', () => {
   test('a reply that is lost: the same try again, counted once', async () => {
     const { order, clock, all } = await meet({ participants: 2 });
     const [first, second] = all as [Person, Person];
-    order.fail(first.tools.self, 'after');
+    order.fail(first.store.self, 'after');
     const waiting = first.barrier.arrive();
     await clock.advance(100);
     expect(await second.barrier.status()).toMatchObject({ arrivedCount: 1 });
-    order.fail(second.tools.self, 'after');
+    order.fail(second.store.self, 'after');
     const last = second.barrier.arrive();
     await clock.advance(100);
     expect(await waiting).toEqual(await last);
@@ -217,7 +217,7 @@ describe('when replies and events are lost', () => {
   test('an opening that is heard before the own arrival counts is not taken for the next one', async () => {
     const { order, clock, all } = await meet({ participants: 2 }, 3);
     const [first, second, third] = all as [Person, Person, Person];
-    order.fail(first.tools.self, 'later');
+    order.fail(first.store.self, 'later');
     const late = first.barrier.arrive();
     await settle();
     await Promise.all([second.barrier.arrive(), third.barrier.arrive()]);
@@ -230,7 +230,7 @@ describe('when replies and events are lost', () => {
   test('no quorum: it has not run, and says so', async () => {
     const { order, all } = await meet({ participants: 2 });
     const [first] = all as [Person];
-    order.fail(first.tools.self, 'before');
+    order.fail(first.store.self, 'before');
     await expect(first.barrier.arrive()).rejects.toMatchObject({ code: 'NO_QUORUM' });
   });
 
@@ -240,9 +240,9 @@ describe('when replies and events are lost', () => {
     for (const gap of [true, false]) {
       const waiting = first.barrier.arrive();
       await settle();
-      order.deafen(first.tools.self);
+      order.deafen(first.store.self);
       const passage = await second.barrier.arrive();
-      order.undeafen(first.tools.self, { gap });
+      order.undeafen(first.store.self, { gap });
       if (!gap) await clock.advance(1_000);
       expect(await waiting).toEqual(passage);
     }

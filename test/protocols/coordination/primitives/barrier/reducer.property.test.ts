@@ -5,9 +5,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { tickCommand } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import type { Outcome } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { tickCommand } from '../../../../../src/protocols/store/machine/machine.ts';
 import { At, identityOf, nobody, Table } from './table.ts';
 
 const nodes = [1, 2, 3].map(identityOf);

@@ -5,11 +5,6 @@ import { createIdentity, type Identity } from '../../../../../src/base/identity/
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
-import {
-  CoordinationMachine,
-  type MachineStorage,
-  tickCommand,
-} from '../../../../../src/protocols/coordination/machine/machine.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
@@ -17,6 +12,11 @@ import {
   BarrierReducer,
   type VerifySignature,
 } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
+import {
+  CoordinationMachine,
+  type MachineStorage,
+  tickCommand,
+} from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 export const verify: VerifySignature = (node, bytes, signature) => {

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Channel } from '../../../../../src/p2p/network.ts';
-import { encodeCertificate } from '../../../../../src/protocols/coordination/certificates/certificate-codec.ts';
 import type { Barrier, BarrierPassage } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';
@@ -13,6 +12,7 @@ import {
   encodeZoneFrame,
   type ZoneFrame,
 } from '../../../../../src/protocols/coordination/primitives/barrier/zone-frames.ts';
+import { encodeCertificate } from '../../../../../src/protocols/store/certificates/certificate-codec.ts';
 import { type ZoneNode, Zones } from './zones.ts';
 
 const two = { north: 4, south: 4 };
@@ -104,9 +104,9 @@ describe('a hierarchical barrier', () => {
     const zones = await Zones.make({ north: 3 });
     const barriers = await zones.open({ ...terms, perZone: { north: 3 }, onLost: 'break' });
     const quorum = Promise.withResolvers<void>();
-    for (const { tools } of zones.nodes) {
-      const submit = tools.ordering.submit.bind(tools.ordering);
-      tools.ordering.submit = (...given) => quorum.promise.then(() => submit(...given));
+    for (const { store } of zones.nodes) {
+      const submit = store.ordering.submit.bind(store.ordering);
+      store.ordering.submit = (...given) => quorum.promise.then(() => submit(...given));
     }
     const passages = Promise.all(barriers.map((barrier) => barrier.arrive({ timeoutMs: 60_000 })));
     await zones.world.run(30_000);
@@ -162,7 +162,7 @@ describe('a hierarchical barrier', () => {
   ])('a participant that arrives while $when does not pass with the others of its node', async ({ waitMs }) => {
     const zones = await Zones.make({ north: 2 });
     const barrier = (await zones.open({ perZone: { north: 2 }, strategy: 'hierarchical' }))[1] as Barrier;
-    const { ordering, clock } = (zones.nodes[0] as ZoneNode).tools;
+    const { ordering, clock } = (zones.nodes[0] as ZoneNode).store;
     const certify = ordering.certify.bind(ordering);
     const late = Promise.withResolvers<BarrierPassage>();
     ordering.certify = async (...given) => {
@@ -345,7 +345,7 @@ describe('when the aggregator lies', () => {
       for (const as of ['a', 'b', 'c']) come(1, as, 'north');
       come(1, 'd', 'south');
       come(2, 'a', 'north');
-      const certificate = encodeCertificate(await liar.tools.client.certify({ kind: 'barrier.counted', at }));
+      const certificate = encodeCertificate(await liar.store.client.certify({ kind: 'barrier.counted', at }));
       const outcome = { generation: 1, opened: true, reason: '', arrived: 4, missingUnnamed: 0, token: 2 } as const;
       over = { t: 'over', at, outcome: { ...outcome, missing: [] }, certificate: isCertified ? certificate : null };
       const passages = await zones.world.settled(Promise.all(arrive()));
@@ -419,7 +419,7 @@ test('a liar that shows the certificate of an earlier generation is not believed
   await zones.world.settled(Promise.all(barriers.map((barrier) => barrier.arrive())));
   const [liar, honest] = zones.nodes as [ZoneNode, ZoneNode];
   const earlier = { id: 'b', epoch: 1, generation: 1 };
-  const certificate = encodeCertificate(await liar.tools.client.certify({ kind: 'barrier.counted', at: earlier }));
+  const certificate = encodeCertificate(await liar.store.client.certify({ kind: 'barrier.counted', at: earlier }));
   const before = honest.barriers.counters.refused;
   let opened = false;
   void barriers[1]?.arrive({ timeoutMs: 60_000 }).then(() => {
@@ -499,7 +499,7 @@ describe('what comes from the zone', () => {
     const zones = await Zones.make({ north: 3 });
     const barriers = await zones.open({ perZone: { north: 2 }, strategy: 'hierarchical', leaseMs: 600_000 });
     const [aggregator, , liar] = north(zones) as [ZoneNode, ZoneNode, ZoneNode];
-    const { ordering, clock } = aggregator.tools;
+    const { ordering, clock } = aggregator.store;
     const submit = ordering.submit.bind(ordering);
     ordering.submit = async (...given) => {
       await new Promise<void>((resolve) => clock.after(100, resolve));
@@ -539,7 +539,7 @@ describe('what comes from the zone', () => {
     for (let n = 0; n < 600; n++) {
       const { as, generation } = vary(n);
       const arrival = { at: { id: 'b', epoch: 1, generation }, as, attempt: 1, nonce, zone: 'north', time };
-      const signature = liar.tools.sign(arrivalBytes(arrival));
+      const signature = liar.store.sign(arrivalBytes(arrival));
       liar.link.send(aggregator.id, encodeZoneFrame({ t: 'arrive', ...arrival, signature, share: 1, patienceMs: 0 }));
       await zones.world.run(5);
     }

@@ -7,14 +7,14 @@ import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld } from '../../../../../src/p2p/simulated/world.ts';
-import { statementBytes } from '../../../../../src/protocols/coordination/certificates/certificate.ts';
 import type { Barrier, BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { NetworkZoneLink } from '../../../../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import type { CheckCertificate } from '../../../../../src/protocols/coordination/primitives/barrier/zone-participant.ts';
 import { ownerOf } from '../../../../../src/protocols/sharing/owner.ts';
-import { ManualClock, SharedOrder, type TestTools } from '../../local-tools.ts';
+import { statementBytes } from '../../../../../src/protocols/store/certificates/certificate.ts';
+import { ManualClock, SharedOrder, type TestStore } from '../../../store/local-store.ts';
 import { identityOf, verify } from './table.ts';
 
 /** Agreed time is the world's. */
@@ -61,7 +61,7 @@ function bySuccession<T extends { readonly id: NodeId }>(all: readonly T[]): T[]
 export interface ZoneNode {
   readonly id: NodeId;
   readonly zone: string;
-  readonly tools: TestTools;
+  readonly store: TestStore;
   readonly network: SimulatedNetwork;
   readonly link: NetworkZoneLink;
   readonly barriers: OrderedBarriers;
@@ -83,11 +83,11 @@ export class Zones {
       for (const identity of identities) {
         const network = made.world.network(identity, { onError: () => undefined, rng: seededRng(n++) });
         const { clock } = network;
-        const tools = { ...made.order.node(identity), clock, zone };
+        const store = { ...made.order.node(identity), clock, zone };
         const link = new NetworkZoneLink(network, clock, () => made.#zonePeers(zone));
-        const barriers = new OrderedBarriers(tools, { link, check: checks ? check : refuse });
+        const barriers = new OrderedBarriers(store, { link, check: checks ? check : refuse });
         await network.start();
-        made.nodes.push({ id: identity.id, zone, tools, network, link, barriers });
+        made.nodes.push({ id: identity.id, zone, store, network, link, barriers });
       }
     }
     for (const from of made.nodes) {

@@ -8,7 +8,7 @@ import { QuorateError } from '../../../../../src/base/errors.ts';
 import type { Lock } from '../../../../../src/protocols/coordination/primitives/grants/grants.ts';
 import { OrderedGrants } from '../../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
-import { type Fault, SharedOrder, settle } from '../../local-tools.ts';
+import { type Fault, SharedOrder, settle } from '../../../store/local-store.ts';
 
 type Action =
   | { readonly do: 'lock'; readonly by: number; readonly timeoutMs: number; readonly leaseMs: number }
@@ -53,8 +53,8 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 class World {
   readonly order = new SharedOrder([new GrantReducer()]);
   readonly nodes = [0, 1, 2].map(() => {
-    const tools = this.order.node();
-    return { id: tools.self, grants: new OrderedGrants(tools) };
+    const store = this.order.node();
+    return { id: store.self, grants: new OrderedGrants(store) };
   });
   readonly locks: Lock[][] = [[], [], []];
   readonly aborts: AbortController[][] = [[], [], []];

@@ -5,12 +5,12 @@ import { createIdentity } from '../../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../../../src/base/value.ts';
+import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import {
   CoordinationMachine,
   type MachineStorage,
   tickCommand,
-} from '../../../../../src/protocols/coordination/machine/machine.ts';
-import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+} from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const rng = seededRng(7);

@@ -1,19 +1,19 @@
 /** Handles of grants over nodes that share one order, time by hand, and connections that fail when told so. */
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../../../src/base/errors.ts';
-import type { Ordering } from '../../../../../src/protocols/coordination/client/ordering.ts';
 import type { LeaderState } from '../../../../../src/protocols/coordination/primitives/grants/commands.ts';
 import { isAfter } from '../../../../../src/protocols/coordination/primitives/grants/election.ts';
 import type { Leader } from '../../../../../src/protocols/coordination/primitives/grants/grants.ts';
 import { OrderedGrants } from '../../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
-import { localNode, SharedOrder, settle, toolsOver } from '../../local-tools.ts';
+import type { Ordering } from '../../../../../src/protocols/store/client/ordering.ts';
+import { localNode, SharedOrder, settle, toolsOver } from '../../../store/local-store.ts';
 
 function mesh(count = 3) {
   const order = new SharedOrder([new GrantReducer()]);
   const nodes = Array.from({ length: count }, () => {
-    const tools = order.node();
-    return { id: tools.self, tools, grants: new OrderedGrants(tools) };
+    const store = order.node();
+    return { id: store.self, store, grants: new OrderedGrants(store) };
   });
   /** Time passes, timers fire, and the log hears of it every 100 ms. */
   const pass = async (ms: number): Promise<void> => {
@@ -218,8 +218,8 @@ describe('answers that come late', () => {
   /** A node whose answers wait until they are let through; its commands are ordered at once. */
   function slow() {
     const { order, clock, a, pass } = mesh();
-    const tools = order.node();
-    const { ordering } = tools;
+    const store = order.node();
+    const { ordering } = store;
     let gates: (() => void)[] | undefined;
     const late: Ordering = {
       ...ordering,
@@ -229,7 +229,7 @@ describe('answers that come late', () => {
         return answer;
       },
     };
-    const grants = new OrderedGrants(toolsOver(late, { id: tools.self, sign: tools.sign } as never, clock));
+    const grants = new OrderedGrants(toolsOver(late, { id: store.self, sign: store.sign } as never, clock));
     const hold = (): void => {
       gates = [];
     };
@@ -597,8 +597,8 @@ describe('the provider', () => {
   });
 
   it('works alone just as well, where deadlines come true by themselves', async () => {
-    const { tools, clock, ordering } = localNode([new GrantReducer()]);
-    const [grants, others] = [new OrderedGrants(tools), new OrderedGrants(tools)];
+    const { store, clock, ordering } = localNode([new GrantReducer()]);
+    const [grants, others] = [new OrderedGrants(store), new OrderedGrants(store)];
     const held = await grants.lock('door', { leaseMs: 1_000 });
     const next = watched(others.lock('door', { timeoutMs: 60_000 }));
     await clock.advance(10_000);

@@ -4,8 +4,6 @@ import { expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import { Tables } from '../../../../../src/protocols/coordination/machine/tables.ts';
 import { endingOf } from '../../../../../src/protocols/coordination/primitives/grants/endings.ts';
 import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import {
@@ -13,6 +11,8 @@ import {
   keyOf,
   type Resource,
 } from '../../../../../src/protocols/coordination/primitives/grants/store.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
+import { Tables } from '../../../../../src/protocols/store/machine/tables.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 import { travels } from '../../../../travels.ts';
 import { alice, bob, carol, idOf } from './log.ts';

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { createIdentity } from '../../../../../src/base/identity/identity.ts';
-import type { CoordinationTools } from '../../../../../src/protocols/coordination/client/tools.ts';
 import { NameClaims } from '../../../../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
-import { localNode, SharedOrder, settle } from '../../local-tools.ts';
+import type { Store } from '../../../../../src/protocols/store/store.ts';
+import { localNode, SharedOrder, settle } from '../../../store/local-store.ts';
 
 function subject() {
   const shared = new SharedOrder([new NamesReducer()]);
-  const [one, two] = [shared.node(), shared.node()] as [CoordinationTools, CoordinationTools];
+  const [one, two] = [shared.node(), shared.node()] as [Store, Store];
   return { shared, one, two, a: new NameClaims(one), b: new NameClaims(two) };
 }
 
@@ -165,7 +165,7 @@ test('a node without names costs nothing', async () => {
 
 test('alone in a process it is the same', async () => {
   const node = localNode([new NamesReducer()]);
-  const names = new NameClaims(node.tools);
+  const names = new NameClaims(node.store);
   const claim = await names.claim('billing');
   await node.clock.advance(120_000);
   expect(claim.held).toBe(true);

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { maxNamesPerNode, NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 
 class Subject {
   machine = new CoordinationMachine([new NamesReducer()]);

@@ -5,8 +5,8 @@ import { proposalConformance } from '../../../../../src/conformance/coordination
 import { verifyDecision } from '../../../../../src/protocols/coordination/primitives/proposals/decisions.ts';
 import { OrderedProposals } from '../../../../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { type GroupNode, GroupWorld } from '../../group/group-world.ts';
-import { toolsOver } from '../../local-tools.ts';
+import { type GroupNode, GroupWorld } from '../../../store/group/group-world.ts';
+import { toolsOver } from '../../../store/local-store.ts';
 
 const reducers = () => [new ProposalsReducer()];
 

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { AgentId } from '../../../../../src/base/value.ts';
-import type { CoordinationTools } from '../../../../../src/protocols/coordination/client/tools.ts';
 import { verifyDecision } from '../../../../../src/protocols/coordination/primitives/proposals/decisions.ts';
 import { OrderedProposals } from '../../../../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
 import type { Proposal, Voter } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { localNode, ManualClock, SharedOrder, settle } from '../../local-tools.ts';
+import type { Store } from '../../../../../src/protocols/store/store.ts';
+import { localNode, ManualClock, SharedOrder, settle } from '../../../store/local-store.ts';
 
 interface Node {
   readonly id: NodeId;
@@ -23,18 +23,18 @@ class Mesh {
 
   constructor(size: number) {
     this.nodes = Array.from({ length: size }, () => {
-      const tools = this.order.node();
+      const store = this.order.node();
       const errors: Node['errors'][number][] = [];
-      return { id: tools.self, errors, proposals: new OrderedProposals(this.equip(tools, errors)) };
+      return { id: store.self, errors, proposals: new OrderedProposals(this.equip(store, errors)) };
     });
     this.nodes.forEach(({ id }, index) => {
       this.homes.set(`a${index}`, { node: id, zone: index % 2 === 0 ? 'eu' : 'us' });
     });
   }
 
-  equip(tools: CoordinationTools, errors: Node['errors'][number][]): CoordinationTools {
+  equip(store: Store, errors: Node['errors'][number][]): Store {
     return {
-      ...tools,
+      ...store,
       locate: (agent) => this.homes.get(agent),
       onError: (error, where) => void errors.push({ error, where }),
     };
@@ -159,8 +159,8 @@ describe('a decision', () => {
   });
 
   it('has a certificate for those who were not there', async () => {
-    const { tools, clock } = localNode([new ProposalsReducer()]);
-    const proposals = new OrderedProposals({ ...tools, locate: () => ({ node: tools.self, zone: 'z' }) });
+    const { store, clock } = localNode([new ProposalsReducer()]);
+    const proposals = new OrderedProposals({ ...store, locate: () => ({ node: store.self, zone: 'z' }) });
     proposals.voter('ann', () => ({ accept: true, value: 'other' }));
     const decision = await proposals.propose({
       id: 'd',
@@ -168,9 +168,9 @@ describe('a decision', () => {
       proposal: 'plan',
       rule: { quorum: 1 },
     });
-    const proved = verifyDecision(await decision.certificate(), { local: tools.self });
+    const proved = verifyDecision(await decision.certificate(), { local: store.self });
     const { certificate: _, ...said } = decision;
-    expect(proved).toMatchObject({ ...said, epoch: 0, signers: [tools.self] });
+    expect(proved).toMatchObject({ ...said, epoch: 0, signers: [store.self] });
     expect(proved).toMatchObject({
       value: 'other',
       missing: ['bob'],

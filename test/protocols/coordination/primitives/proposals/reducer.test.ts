@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { maxAnswerBytes, maxCommandBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
 import {
   keepDecidedMs,
   maxParticipants,
   voteBytes,
 } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
-import { countRowAccess } from '../../machine/row-access.ts';
+import { maxAnswerBytes, maxCommandBytes } from '../../../../../src/protocols/store/machine/limits.ts';
+import { countRowAccess } from '../../../store/machine/row-access.ts';
 import { answerIn, node, openCommand, Table } from './table.ts';
 
 const three = ['ann@0', 'bob@1', 'cem@2'];

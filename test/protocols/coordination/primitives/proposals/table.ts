@@ -3,19 +3,19 @@ import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import type { Answer } from '../../../../../src/protocols/coordination/machine/context.ts';
-import {
-  CoordinationMachine,
-  type MachineEvent,
-  type MachineStorage,
-  tickCommand,
-} from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
   type ProposalRecord,
   readRecord,
 } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import type { DecisionRule } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
+import type { Answer } from '../../../../../src/protocols/store/machine/context.ts';
+import {
+  CoordinationMachine,
+  type MachineEvent,
+  type MachineStorage,
+  tickCommand,
+} from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const nodes = new Map<number, NodeId>();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { OrderedQuotas } from '../../../../../src/protocols/coordination/primitives/quotas/quotas.ts';
 import { QuotasReducer } from '../../../../../src/protocols/coordination/primitives/quotas/reducer.ts';
-import { SharedOrder } from '../../local-tools.ts';
+import { SharedOrder } from '../../../store/local-store.ts';
 
 const request = { limit: 'l', rate: 100, capacity: 10, want: 8 };
 
@@ -18,13 +18,13 @@ test('two nodes take from one bucket', async () => {
 
 test('a limit in use otherwise is a conflict, and a lost quorum is said', async () => {
   const order = new SharedOrder([new QuotasReducer()]);
-  const tools = order.node();
-  const quotas = new OrderedQuotas(tools);
+  const store = order.node();
+  const quotas = new OrderedQuotas(store);
   await quotas.take(request);
   await expect(quotas.take({ ...request, rate: 5 })).rejects.toMatchObject({
     code: 'CONFLICT',
     data: { rate: 100, capacity: 10 },
   });
-  order.fail(tools.self, 'before');
+  order.fail(store.self, 'before');
   await expect(quotas.take(request)).rejects.toMatchObject({ code: 'NO_QUORUM' });
 });

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { maxClients, QuotasReducer } from '../../../../../src/protocols/coordination/primitives/quotas/reducer.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 
 const machine = (maxBytes?: number): CoordinationMachine => new CoordinationMachine([new QuotasReducer()], maxBytes);
 

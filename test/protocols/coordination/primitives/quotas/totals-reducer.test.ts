@@ -2,11 +2,11 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import {
   reservedMs,
   TotalsReducer,
 } from '../../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 
 const hour = 3_600_000;
 const midnight = Date.UTC(2026, 0, 31);

@@ -1,7 +1,6 @@
 import * as v from 'valibot';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import type { Answer } from '../../../../../src/protocols/coordination/machine/context.ts';
 import {
   asStateMachine,
   defineStateMachine,
@@ -10,6 +9,7 @@ import type {
   AnyStateMachine,
   StateMachineDefinition,
 } from '../../../../../src/protocols/coordination/primitives/state-machines/state-machines.ts';
+import type { Answer } from '../../../../../src/protocols/store/machine/context.ts';
 import { collidingKeys } from '../../../../colliding-keys.ts';
 import { accounts, store } from './machines.ts';
 

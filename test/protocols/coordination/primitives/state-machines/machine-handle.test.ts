@@ -4,12 +4,12 @@ import {
   stateMachinesOver,
 } from '../../../../../src/protocols/coordination/primitives/state-machines/machine-handle.ts';
 import { StateMachinesReducer } from '../../../../../src/protocols/coordination/primitives/state-machines/reducer.ts';
-import { localNode, SharedOrder } from '../../local-tools.ts';
+import { localNode, SharedOrder } from '../../../store/local-store.ts';
 import { accounts, store } from './machines.ts';
 
 describe('alone in a process', () => {
   test('a machine runs as soon as it is declared', async () => {
-    const { tools } = localNode([new StateMachinesReducer([accounts, store])]);
+    const { store: tools } = localNode([new StateMachinesReducer([accounts, store])]);
     await declareMachines(tools, [accounts, store]);
     const bank = stateMachinesOver(tools).stateMachine(accounts);
     expect(await bank.submit({ to: 'ada', amount: 5 })).toEqual({ balance: 5, by: tools.self });
@@ -31,7 +31,7 @@ describe('alone in a process', () => {
   });
 
   test('before that it says what is missing', async () => {
-    const { tools, clock } = localNode([new StateMachinesReducer([accounts])]);
+    const { store: tools, clock } = localNode([new StateMachinesReducer([accounts])]);
     const bank = stateMachinesOver(tools).stateMachine(accounts);
     const missing = { name: 'accounts', version: 1, active: undefined };
     await expect(bank.submit({ to: 'ada', amount: 5 })).rejects.toMatchObject({

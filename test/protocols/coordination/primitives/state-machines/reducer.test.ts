@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { defineStateMachine } from '../../../../../src/protocols/coordination/primitives/state-machines/define.ts';
 import { StateMachinesReducer } from '../../../../../src/protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../../../../../src/protocols/coordination/primitives/state-machines/state-machines.ts';
 import { FatalApplicationError } from '../../../../../src/protocols/pbft/application.ts';
+import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 import { accounts, store } from './machines.ts';
 
 const counter = (version: number, migrate?: (state: unknown) => number) =>

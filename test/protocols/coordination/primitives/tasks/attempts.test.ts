@@ -5,13 +5,13 @@ import { QuorateError } from '../../../../../src/base/errors.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 function mesh(shared = new SharedOrder([new TasksReducer()])) {
   const join = () => {
-    const tools = shared.node();
-    const tasks = new OrderedTasks(tools);
-    return { tools, tasks, queue: tasks.tasks('q') };
+    const store = shared.node();
+    const tasks = new OrderedTasks(store);
+    return { store, tasks, queue: tasks.tasks('q') };
   };
   const first = join();
   const pass = async (ms: number): Promise<void> => {
@@ -20,8 +20,8 @@ function mesh(shared = new SharedOrder([new TasksReducer()])) {
     await settle();
   };
   /** Reports the end of a node's process. */
-  const kill = ({ tools }: typeof first): void =>
-    void shared.apply(encodePayload({ kind: 'lost', node: tools.self, epoch: tools.epoch }, 999), first.tools.self);
+  const kill = ({ store }: typeof first): void =>
+    void shared.apply(encodePayload({ kind: 'lost', node: store.self, epoch: store.epoch }, 999), first.store.self);
   return { ...first, shared, join, pass, kill, take: async () => (await first.queue.take({ wait: false })) as Task };
 }
 
@@ -29,7 +29,7 @@ describe('an add whose reply was lost', () => {
   it('does not revive a task that was cancelled meanwhile', async () => {
     const { shared, queue, join, pass } = mesh();
     const sender = join();
-    shared.fail(sender.tools.self, 'after');
+    shared.fail(sender.store.self, 'after');
     const added = sender.queue.add({ key: 'a', input: 1 });
     await settle();
     await queue.cancel('a');
@@ -42,7 +42,7 @@ describe('an add whose reply was lost', () => {
   it('neither undoes a later replace, nor runs the work again', async () => {
     const { shared, queue, join, pass, take } = mesh();
     const sender = join();
-    shared.fail(sender.tools.self, 'after');
+    shared.fail(sender.store.self, 'after');
     const added = sender.queue.add({ key: 'a', input: 1, replace: true });
     await settle();
     await queue.add({ key: 'a', input: 2, replace: true });
@@ -55,7 +55,7 @@ describe('an add whose reply was lost', () => {
 
 it('a limit outside of perGroup is reported', () => {
   const errors: unknown[] = [];
-  const tasks = new OrderedTasks({ ...mesh().tools, onError: (error) => void errors.push(error) });
+  const tasks = new OrderedTasks({ ...mesh().store, onError: (error) => void errors.push(error) });
   tasks.tasks('q', { keepDoneMs: 1, perGroup: {} });
   tasks.tasks('q', { concurrency: 1 } as never);
   expect(errors).toMatchObject([{ message: expect.stringMatching(/perGroup: concurrency/) }]);
@@ -124,10 +124,10 @@ describe('questions', () => {
   });
 
   it('a note that arrives after a later one is dropped', async () => {
-    const { shared, tools, queue, take, pass } = mesh();
+    const { shared, store, queue, take, pass } = mesh();
     await queue.add({ key: 'a', input: 0 });
     const task = await take();
-    shared.fail(tools.self, 'later');
+    shared.fail(store.self, 'later');
     const early = task.progress('before');
     const asked = task.askHuman('Next?');
     await settle();

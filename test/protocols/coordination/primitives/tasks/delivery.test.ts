@@ -1,11 +1,11 @@
 /** Tasks and results that come with an event, when that event is lost or late, or its worker is gone. */
 
 import { expect, it, vi } from 'vitest';
-import { unwrap } from '../../../../../src/protocols/coordination/client/answers.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import { unwrap } from '../../../../../src/protocols/store/client/answers.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 import { encode, type Fields, idOf, Replica } from './replica.ts';
 
 /** Bob waits, and never sends anything again. */

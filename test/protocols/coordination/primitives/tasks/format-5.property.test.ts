@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
-import { decodeStored } from '../../../../../src/protocols/coordination/client/answers.ts';
+import { decodeStored } from '../../../../../src/protocols/store/client/answers.ts';
 import { costly, seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';

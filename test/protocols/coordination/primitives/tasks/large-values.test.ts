@@ -5,7 +5,7 @@ import { pause } from '../../../../../src/base/runtime/clock.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { SharedOrder } from '../../local-tools.ts';
+import { SharedOrder } from '../../../store/local-store.ts';
 
 const large = (letter: string): string => letter.repeat(100_000);
 

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { SharedOrder } from '../../local-tools.ts';
+import { SharedOrder } from '../../../store/local-store.ts';
 
 function worker() {
   const shared = new SharedOrder([new TasksReducer()]);

@@ -5,13 +5,13 @@ import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
 import { converters, loadMigrations } from '../../../../../src/migrate/reducers.ts';
-import { newestFormat } from '../../../../../src/protocols/coordination/machine/formats.ts';
-import { maxAnswerBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
-import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import type { Usage } from '../../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { TaskGroupStatus } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
+import { newestFormat } from '../../../../../src/protocols/store/machine/formats.ts';
+import { maxAnswerBytes } from '../../../../../src/protocols/store/machine/limits.ts';
+import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/store/machine/machine.ts';
+import type { Usage } from '../../../../../src/protocols/store/machine/storage-reducer.ts';
 
 await loadMigrations();
 

@@ -1,11 +1,11 @@
 /** The commands that `work` sends, and the slots that it keeps to. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it, vi } from 'vitest';
-import type { Sent } from '../../../../../src/protocols/coordination/client/client.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { SharedOrder, settle } from '../../local-tools.ts';
+import type { Sent } from '../../../../../src/protocols/store/client/client.ts';
+import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 async function rig(count: number, shared = new SharedOrder([new TasksReducer()])) {
   const node = shared.node();

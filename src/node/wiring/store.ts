@@ -1,0 +1,66 @@
+/** Helpers for coordination in a single process (local-coordination.ts) and in a cluster (coordination.ts). */
+
+import { isQuorateError } from '../../base/errors.ts';
+import { stacksTo } from '../../base/reporting/log.ts';
+import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
+import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
+import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
+import type { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { type ClientParts, CommandClient } from '../../protocols/store/client/client.ts';
+import type { Ordering } from '../../protocols/store/client/ordering.ts';
+import { Sessions } from '../../protocols/store/client/session.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import type { Host } from '../host.ts';
+import type { Assembly } from '../parts.ts';
+
+export type NameOf = Store['nameOf'];
+export type Locate = Store['locate'];
+
+export function storeFor<Custom>(
+  { options, clock, rng, suspects, telemetry, onError }: Assembly<Custom>,
+  ordering: Ordering,
+  { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
+  nameOf: NameOf,
+  locate: Locate,
+  ofGroup: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> = {},
+): Store {
+  const { timeoutMs } = options.coordination;
+  const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });
+  if (telemetry !== undefined) client.onLatency((ms) => telemetry.record('quorate.command.duration', ms));
+  return {
+    self: identity.id,
+    epoch,
+    zone: options.zone,
+    client,
+    sessions: new Sessions({ client, clock, rng, onError }),
+    clock,
+    rng,
+    suspects,
+    timeoutMs,
+    locate,
+    nameOf,
+    telemetry,
+    sign: (bytes) => identity.sign(bytes),
+    onError,
+    onThrown: stacksTo(options.logger),
+  };
+}
+
+/** Returns the signature check for reducers. The verifier caches results, so a replica checks each signature once. */
+export function verifyWith(verifier: SignatureVerifier): VerifySignature {
+  return (signer, bytes, signature) => verifier.verify({ signer, bytes, signature });
+}
+
+/** Returns the state machines. Throws `INVALID_OPTIONS` for one that `defineStateMachine` did not create. */
+export function stateMachines<Custom>({ options }: Assembly<Custom>): readonly AnyStateMachine[] {
+  return options.coordination.machines.map(asStateMachine);
+}
+
+/** Reports it if a validator's declaration of its state machines fails. */
+export function watchDeclaration(store: Store, declaring: Promise<void>, signal?: AbortSignal): void {
+  declaring.catch((error: unknown) => {
+    // These errors are expected: the mesh has stopped, or this node is no longer a validator.
+    const expected = signal?.aborted || isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');
+    if (!expected) store.onError(error, 'declaring state machines');
+  });
+}

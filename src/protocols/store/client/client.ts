@@ -1,0 +1,265 @@
+/** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
+
+import type * as v from 'valibot';
+import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import { Backoff } from '../../../base/runtime/backoff.ts';
+import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Certificate } from '../certificates/certificate.ts';
+import type { Answer } from '../machine/context.ts';
+import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
+import type { OrderingOptions, ReadOptions } from '../options.ts';
+import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
+import { FormatGate, type FormatGateParts } from './format-gate.ts';
+import type { TopicListener } from './keyed-waits.ts';
+import type { Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
+import { ValueLoader } from './value-loader.ts';
+import { ValueSender } from './value-sender.ts';
+
+import { type Follow, type Following, type Wait, type Watch, Watcher } from './watcher.ts';
+
+export type { Following, RetryOptions, Sent };
+
+const retryable: ReadonlySet<string> = new Set([
+  'NO_QUORUM',
+  'NO_VALIDATORS',
+  'UNKNOWN_OUTCOME',
+  'REJECTED',
+  'ARCHIVE_UNAVAILABLE',
+]);
+
+/** Returns true for an ordering error that a retry may overcome. */
+export const isRetryable = (error: unknown): boolean => error instanceof QuorateError && retryable.has(error.code);
+
+/** Returns true for an error that background work need not report: validators are unavailable, or the mesh stops. */
+export const isExpected = (error: unknown): boolean => isRetryable(error) || isQuorateError(error, 'STOPPED');
+
+const firstPauseMs = 50;
+const longestPauseMs = 1_000;
+
+export interface ClientParts extends Pick<FormatGateParts, 'group' | 'requireWritable'> {
+  readonly ordering: Ordering;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  /** The default timeout of one attempt, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
+  readonly checkReach?: (() => void) | undefined;
+}
+
+export class CommandClient {
+  readonly #parts: ClientParts;
+  readonly #gate: FormatGate;
+  readonly #sender: ValueSender;
+  readonly #loader: ValueLoader;
+  readonly #watcher: Watcher;
+  readonly #latencyListeners = new Set<(ms: number) => void>();
+  #hasStopped = false;
+
+  constructor(parts: ClientParts) {
+    this.#parts = parts;
+    this.#sender = new ValueSender({ ...parts, repeat: (command, options) => this.#repeat(command, options) });
+    this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
+    this.#watcher = new Watcher({
+      clock: parts.clock,
+      isExpected,
+      subscribe: (topic, listener) => this.subscribe(topic, listener),
+    });
+    this.#gate = new FormatGate({ ...parts, ask: (query, options) => this.#ask(query, options) });
+  }
+
+  /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
+  stop(): void {
+    this.#hasStopped = true;
+    this.#sender.stop();
+    this.#loader.stop();
+    this.#watcher.stop();
+  }
+
+  /** Throws `STOPPED` after `stop`. */
+  assertRunning(): void {
+    if (this.#hasStopped) throw stopped();
+  }
+
+  /** Reports each answered command's latency in milliseconds, until unsubscribed. The listener must not throw. */
+  onLatency(listener: (ms: number) => void): () => void {
+    this.#latencyListeners.add(listener);
+    return () => void this.#latencyListeners.delete(listener);
+  }
+
+  /** Returns a call's timeout in milliseconds. For a call without one, throws if no validator is reachable. */
+  timeoutOf(timeoutMs: number | undefined): number {
+    if (timeoutMs === undefined) this.#parts.checkReach?.();
+    return timeoutMs ?? this.#parts.timeoutMs;
+  }
+
+  /**
+   * Sends a command once, and returns the machine's answer, refusals included. Rejects as `Ordering.submit` does. Each
+   * `Uint8Array` above `maxValueBytes` is uploaded first; the timeout then counts from the last progress.
+   */
+  submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
+    if (!this.#sender.isNeededFor(command, options)) return this.#order(command, options);
+    return this.#send(command, options ?? {}, (small) => this.#order(small, options));
+  }
+
+  async #send(command: Sent, options: RetryOptions, order: (command: Sent) => Promise<Answer>): Promise<Answer> {
+    return this.#sender.send(command, options, options.withinMs ?? this.timeoutOf(options.timeoutMs), order);
+  }
+
+  async #order(command: Sent, options: OrderingOptions | undefined): Promise<Answer> {
+    this.timeoutOf(options?.timeoutMs);
+    const began = this.#parts.clock.now();
+    const bytes = encodePayload(command, maxCommandBytes);
+    const { ordering } = this.#parts;
+    const within = this.#gate.holds(command) ? await this.#gate.wait('command', options) : options;
+    let answer = decodeAnswer(await ordering.submit(bytes, within));
+    if (this.#gate.mayBeTooNew(answer)) {
+      await this.#gate.requireNewest(command, within);
+      answer = decodeAnswer(await ordering.submit(bytes, within));
+    }
+    const ms = this.#parts.clock.now() - began;
+    for (const listener of this.#latencyListeners) listener(ms);
+    return answer;
+  }
+
+  /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
+  repeat(command: Sent, options?: RetryOptions): Promise<Answer> {
+    if (!this.#sender.isNeededFor(command, options)) return this.#repeat(command, options);
+    return this.#send(command, options ?? {}, (small) => this.#repeat(small, options));
+  }
+
+  #repeat(command: Sent, options: RetryOptions | undefined): Promise<Answer> {
+    return this.retry((within) => this.#order(command, within), options);
+  }
+
+  /**
+   * Runs `attempt` until it succeeds, fails with an error that is not retryable, or runs out of time. When the time is
+   * up, rejects with the last error, or with `UNKNOWN_OUTCOME` if any attempt ended that way and so may have run.
+   */
+  async retry<T>(attempt: (options: OrderingOptions) => Promise<T>, options: RetryOptions = {}): Promise<T> {
+    const { signal, retryUnsent = false } = options;
+    const isBounded = options.withinMs !== undefined;
+    const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.timeoutOf(options.timeoutMs);
+    const { withinMs = timeoutMs } = options;
+    const { clock, rng } = this.#parts;
+    const until = clock.now() + withinMs;
+    let backoff: Backoff | undefined;
+    let unknown: unknown;
+    for (let leftMs = withinMs; ; leftMs = until - clock.now()) {
+      signal?.throwIfAborted();
+      try {
+        return await attempt({ signal, timeoutMs: Math.min(timeoutMs, Math.max(1, leftMs)) });
+      } catch (error) {
+        if (!isRetryable(error) || (options.needsArchive && isQuorateError(error, 'ARCHIVE_UNAVAILABLE'))) throw error;
+        signal?.throwIfAborted();
+        if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
+        backoff ??= new Backoff(rng, firstPauseMs, longestPauseMs);
+        const pauseMs = backoff.next();
+        const goesOn = retryUnsent || unknown !== undefined;
+        if (!goesOn || clock.now() + pauseMs >= until) throw unknown ?? error;
+        await pause(clock, pauseMs, signal);
+      }
+    }
+  }
+
+  /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
+  async query(query: Sent, options?: ReadOptions): Promise<Answer> {
+    this.timeoutOf(options?.timeoutMs);
+    const within = this.#gate.holds(query) ? await this.#gate.wait('query', options) : options;
+    const answer = await this.#ask(query, within);
+    if (!this.#gate.mayBeTooNew(answer)) return answer;
+    await this.#gate.requireNewest(query, within);
+    return this.#ask(query, within);
+  }
+
+  /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
+  hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
+    return this.#gate.hasFormat(format, options);
+  }
+
+  async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
+    return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
+  }
+
+  /**
+   * Returns the encoded value that `stored` holds or refers to. Rejects with `NOT_FOUND` if the value was released
+   * meanwhile: read its row again. The timeout counts from the last progress.
+   */
+  async load(stored: Uint8Array, options?: OrderingOptions): Promise<Uint8Array> {
+    const reference = referenceIn(stored);
+    if (reference === undefined) return stored;
+    return this.#loader.load(reference, options?.timeoutMs ?? this.#parts.timeoutMs, options?.signal);
+  }
+
+  /** Loads and decodes a stored value. The type `V` is not checked. */
+  async loadValue<V>(stored: Uint8Array, options?: OrderingOptions): Promise<V> {
+    return decodeStored<V>(await this.load(stored, options));
+  }
+
+  /** Reads a list page by page, and throws refusals. `next` returns the next cursor, or undefined at the end. */
+  async *pages<S extends v.GenericSchema>(
+    query: Sent,
+    schema: S,
+    next: (page: v.InferOutput<S>) => Value,
+    options?: ReadOptions,
+  ): AsyncGenerator<v.InferOutput<S>, void> {
+    let after: Value;
+    do {
+      const where = after === undefined ? query : { ...query, after };
+      const page = parseReply(schema, unwrap(await this.query(where, options)));
+      yield page;
+      after = next(page);
+    } while (after !== undefined);
+  }
+
+  /**
+   * Reads those pages of a list, sorted by name, that may hold names starting with `prefix`. The first and the last may
+   * also hold others. Each page names its last entry in `next`, unless the list ends there.
+   */
+  pagesWithin<S extends v.GenericSchema<unknown, { readonly next?: string | undefined }>>(
+    prefix: string,
+    query: Sent,
+    schema: S,
+    options?: ReadOptions,
+  ): AsyncGenerator<v.InferOutput<S>, void> {
+    // A page starts after its cursor, and the prefix itself may be a name.
+    const after = prefix.slice(0, -1);
+    const isBeyond = (name: string): boolean => name > prefix && !name.startsWith(prefix);
+    const cursor = ({ next }: v.InferOutput<S>): Value => (next === undefined || isBeyond(next) ? undefined : next);
+    return this.pages(after === '' ? query : { ...query, after }, schema, cursor, options);
+  }
+
+  certify(query: Sent, options?: OrderingOptions): Promise<Certificate> {
+    return this.#parts.ordering.certify(encodePayload(query, maxCommandBytes), options);
+  }
+
+  subscribe(topic: string, subscriber: TopicListener): () => void {
+    return this.#parts.ordering.subscribe(topic, (bytes) => {
+      const decoded = bytes && decodePayload(bytes);
+      if (decoded?.ok) subscriber.onEvent(decoded.value);
+      else subscriber.onGap();
+    });
+  }
+
+  /** Follows the state: reads it now, after each event or gap, and periodically. Reads never overlap. */
+  follow(follow: Follow): Following {
+    return this.#watcher.follow(follow);
+  }
+
+  /** Waits until a read or an event yields the awaited value. */
+  until<T>(wait: Wait<T>): Promise<T> {
+    return this.#watcher.until(wait);
+  }
+
+  /** Yields the current state, then each new one. A slow reader skips to the newest. */
+  watch<T>(watch: Watch<T>): AsyncGenerator<T, void> {
+    return this.#watcher.watch(watch);
+  }
+}
+
+function decodeAnswer(bytes: Uint8Array): Answer {
+  const decoded = decodePayload(bytes);
+  return answerIn(decoded.ok ? decoded.value : undefined);
+}

@@ -1,0 +1,38 @@
+/**
+ * Declares tables and commands in the store. `store.ts` is the other half of its interface, which uses them.
+ *
+ * A `table` names a kind of row. A `RowReducer` gives the schemas of its commands and queries, and applies them to its
+ * tables. Every validator runs it on the same commands, so it has no clock, randomness or I/O except through its
+ * context. It answers with `done` or `refused`. A `Reducer` does the same for a small state that stays in memory.
+ */
+export { type Answer, type CommandContext, type Context, done, refused } from './machine/context.ts';
+export type { Features } from './machine/formats.ts';
+export { maxLeaseMs, maxNameLength, maxThings, maxValueBytes, minLeaseMs } from './machine/limits.ts';
+export type { Reducers } from './machine/machine.ts';
+export type { Reducer } from './machine/reducer.ts';
+export { Room } from './machine/room.ts';
+export type {
+  Leases,
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReducer,
+} from './machine/row-reducer.ts';
+export { type Payer, type RangeOptions, type RowReader, type Rows, type Table, table } from './machine/rows.ts';
+export { endHolding, onSession, renewed, sessionEndOf } from './machine/sessions.ts';
+export {
+  bytes,
+  bytesOf,
+  decodedAs,
+  frameAs,
+  integer,
+  isStoredValue,
+  knownNode,
+  name,
+  node,
+  row,
+  storedValue,
+  trace,
+  whole,
+} from './machine/shapes.ts';

@@ -1,0 +1,122 @@
+/** This node as a client of a known group: commands, reads, events, certificates and validator health. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { ClientDriver, type ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
+import { encodeMessage } from '../../pbft/encoding.ts';
+import type { Group } from '../../pbft/group.ts';
+import { type CatchUp, type CheckpointProof, emptyStatus } from '../../pbft/messages.ts';
+import { createReplica } from '../../pbft/state.ts';
+import type { Certificate } from '../certificates/certificate.ts';
+import { type CoordinationMachine, orderedRead } from '../machine/machine.ts';
+import { Certifier } from './certifier.ts';
+import type { GroupDefinition } from './definition.ts';
+import { EventFeed } from './event-feed.ts';
+import type { GroupFrame } from './frames.ts';
+import { Questions } from './questions.ts';
+import type { GroupTools } from './traffic.ts';
+import type { Progress } from './validators.ts';
+
+export interface Health extends Progress {
+  readonly epoch: number;
+}
+
+export interface SessionParts {
+  readonly tools: GroupTools;
+  readonly definition: GroupDefinition;
+  readonly machine: CoordinationMachine;
+  /** As in `ClientDriver`. */
+  readonly defer: ((run: () => void) => void) | undefined;
+  readonly onGroup: (group: Group) => void;
+}
+
+export class GroupSession {
+  readonly client: ClientDriver;
+  readonly events: EventFeed;
+  readonly #definition: GroupDefinition;
+  readonly #tools: GroupTools;
+  readonly #certifier: Certifier;
+  readonly #health: Questions<Health>;
+  /** The proved changes of validators, by the epochs they lead to. */
+  readonly #changes = new Map<number, CheckpointProof>();
+  #succession: Uint8Array | undefined;
+
+  constructor(parts: SessionParts) {
+    const { tools, definition, defer } = parts;
+    const { sign, clock, verifier, traffic, nameOf, ownFailure } = tools;
+    const self = tools.identity.id;
+    const { name, founders, parameters } = definition;
+    this.#definition = definition;
+    this.#tools = tools;
+    // This replica never runs. It only provides the context that all nodes derive from the founding state.
+    const { context } = createReplica({ self, sign, name, founders, parameters, application: parts.machine });
+    this.client = new ClientDriver({
+      self,
+      sign,
+      context,
+      clock,
+      verifier,
+      nameOf,
+      ownFailure,
+      group: founders,
+      send: (to, packet) => traffic.send(to, packet),
+      onRefused: (from, verdict) => traffic.refuse(from, verdict),
+      onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
+      ...(defer === undefined ? {} : { defer }),
+    });
+    this.events = new EventFeed(founders, clock, (to, frame) => traffic.sendFrame(to, frame), tools.onError);
+    this.#certifier = new Certifier(tools);
+    this.#health = new Questions(clock);
+  }
+
+  /** The succession from the founders to the current validators, as an encoded `catchUp`; undefined in epoch 0. */
+  get succession(): Uint8Array | undefined {
+    return this.#succession;
+  }
+
+  /** Reads the state. With `mayOrder`, a query that finds no quorum is ordered. Without it, the answer may be stale. */
+  query(query: Uint8Array, mayOrder: boolean, options: ClientRequestOptions): Promise<Uint8Array> {
+    return this.client.read(query, mayOrder ? orderedRead(query) : undefined, options);
+  }
+
+  certify(query: Uint8Array, options: ClientRequestOptions): Promise<Certificate> {
+    return this.#certifier.certify(this.#definition, () => this.client.group, query, options);
+  }
+
+  async health(options: ClientRequestOptions): Promise<ReadonlyMap<NodeId, Health | undefined>> {
+    const { group } = this.client;
+    const { answers } = await this.#health.put(
+      group.validators,
+      (id) => this.#tools.traffic.broadcastFrame(group, { type: 'health', id }),
+      () => undefined,
+      options,
+    );
+    return new Map(group.validators.map((id) => [id, answers.get(id)]));
+  }
+
+  onFrame(from: NodeId, frame: GroupFrame): void {
+    const { epoch } = this.client.group;
+    // The validators have changed. The answer to this status is the proof.
+    if ('epoch' in frame && frame.epoch > epoch) this.#tools.traffic.send(from, encodeMessage(emptyStatus(epoch)));
+    if (frame.type === 'certified') this.#certifier.onCertified(from, frame);
+    else if (frame.type === 'healthy') {
+      const { type: _, id, ...health } = frame;
+      this.#health.answer(from, id, health);
+    } else this.events.onFrame(from, frame);
+  }
+
+  stop(): void {
+    this.client.stop();
+    this.events.stop();
+  }
+
+  #onGroup(group: Group, { epochs, checkpoint }: CatchUp, onAdopted: (group: Group) => void): void {
+    // Keep only one proof per change, so that no peer can inflate the succession that this node passes on.
+    for (const proof of [...epochs, checkpoint]) {
+      const { epoch } = proof.head.group;
+      if (epoch > proof.epoch && !this.#changes.has(epoch)) this.#changes.set(epoch, proof);
+    }
+    const changes = [...this.#changes.values()].sort((a, b) => a.epoch - b.epoch);
+    this.#succession = encodeMessage({ type: 'catchUp', epochs: changes, checkpoint });
+    this.events.useGroup(group);
+    onAdopted(group);
+  }
+}

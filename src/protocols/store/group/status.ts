@@ -1,0 +1,86 @@
+/** What a node knows of its group without asking any validator. */
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Network } from '../../../p2p/network.ts';
+import type { Membership } from '../../membership/membership.ts';
+import { quorum } from '../../pbft/quorum.ts';
+import type { GroupTrust } from '../certificates/verify.ts';
+import type { OrderingStatus } from '../status.ts';
+import { idOf } from './definition.ts';
+import type { GroupOrdering } from './group-ordering.ts';
+
+/** `needsValidators` is true for a node that needs them even before it has asked for any. */
+export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
+  const { definition, group, pending, waitingMs, present, validator, failure, splitBrain, copiedBytes } = ordering;
+  const replica = validator?.replica.status();
+  const values = group?.validators.includes(ordering.self) === true ? validator?.values : undefined;
+  const [missingValues, lostValues, { damagedAt }] = [values?.missing ?? 0, values?.lost ?? 0, ordering];
+  return {
+    rival: splitBrain && {
+      group: splitBrain.other.group,
+      validators: splitBrain.other.validators,
+      stands: splitBrain.givesWay,
+      isBlank: splitBrain.other.isBlank,
+    },
+    founding: ordering.founding,
+    lacksValidators: definition === undefined && (needsValidators || ordering.isWanted),
+    group: definition === undefined ? undefined : idOf(definition),
+    validators: group?.validators ?? [],
+    present,
+    quorum: group === undefined ? 0 : quorum(group.validators.length, group.f),
+    f: group?.f ?? 0,
+    epoch: group?.epoch ?? 0,
+    pending,
+    waitingMs,
+    replica:
+      replica === undefined
+        ? undefined
+        : {
+            view: replica.view,
+            primary: replica.primary,
+            active: replica.active,
+            executed: replica.executed,
+            behind: replica.behind,
+            stable: replica.stable,
+            logBytes: replica.logBytes,
+          },
+    failure: failure?.message,
+    ...(values !== undefined && values.coldBytes > 0 && { coldBytes: values.coldBytes }),
+    ...(missingValues > 0 && { missingValues }),
+    ...(lostValues > 0 && { lostValues }),
+    ...(lostValues > 0 && values?.stranded && { strandedValues: values.stranded }),
+    ...(damagedAt !== undefined && { damagedAt }),
+    ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
+  };
+}
+
+/** Throws `NO_QUORUM` if too few validators are live. While none is known, one live member of another zone suffices. */
+export function requireReach(
+  { group, self }: GroupOrdering,
+  membership: Membership,
+  network: Pick<Network, 'isConnected'>,
+): void {
+  const own = membership.get(self)?.zone;
+  const others = membership.members().flatMap(({ id, zone }) => (zone === own ? [] : [id]));
+  const { validators = others, f = 0 } = group ?? {};
+  const needed = group === undefined ? 1 : quorum(validators.length, f);
+  // After a link is back, commands succeed a moment before membership counts the validators as alive again.
+  const isLive = (id: NodeId): boolean => ['alive', 'suspect'].includes(membership.get(id)?.state ?? '');
+  const reached = validators.filter((id) => isLive(id) || network.isConnected(id));
+  if (reached.length >= needed) return;
+  const whom =
+    group === undefined
+      ? 'no other node of the mesh'
+      : `${reached.length} of ${validators.length} validators of the mesh, and ${needed} must agree`;
+  throw new QuorateError(
+    'NO_QUORUM',
+    `This node reaches ${whom}. To wait for them, pass timeoutMs. For operations that must work without them, use scope: 'zone'.`,
+    { reached, needed },
+  );
+}
+
+export function trustOf({ definition }: GroupOrdering): GroupTrust {
+  if (definition === undefined) throw new QuorateError('NO_VALIDATORS', 'No validators of this mesh are known yet.');
+  const { name, founders: first, parameters } = definition;
+  return { mesh: name, validators: first.validators, f: first.f, parameters };
+}

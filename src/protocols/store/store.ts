@@ -1,0 +1,82 @@
+/**
+ * The replicated store, as locks, workflows and agents use it. They import this file and `declare.ts`, not its folders.
+ *
+ * - Send a command with `client.submit`, or with `client.repeat` if it is idempotent.
+ * - Query with `client.query` and `client.pages`. `client.load` fetches a large value that an answer names.
+ * - Watch with `client.follow`, `client.until` and `client.watch`, which read again after a missed event.
+ * - Hold something for as long as this process lives with `sessions`.
+ */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { OnThrown } from '../../base/reporting/log.ts';
+import type { Telemetry } from '../../base/reporting/telemetry.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
+import type { CommandClient } from './client/client.ts';
+import type { Sessions } from './client/session.ts';
+import type { Suspects } from './client/suspects.ts';
+
+export { decodeStored, type ErrorMessages, isReleased, otherVersion, parseReply, unwrap } from './client/answers.ts';
+export {
+  checkNames,
+  encodedWithin,
+  encodeInput,
+  givenName,
+  namesIn,
+  orderingArguments,
+  orderingOptions,
+  readArguments,
+  readOptions,
+  signalArguments,
+  waitingOptions,
+} from './client/arguments.ts';
+export { type CommandClient, isExpected, isRetryable } from './client/client.ts';
+export type { TopicListener } from './client/keyed-waits.ts';
+export {
+  grantLost,
+  isOver,
+  type Lease,
+  type LossReason,
+  leaseAfter,
+  leaseFromNow,
+  leftOf,
+  lossReasonOf,
+  underLease,
+} from './client/lease.ts';
+export type { RetryOptions, Sent } from './client/ordering.ts';
+export { defineRefusals, type ReasonOf } from './client/refusals.ts';
+export { type KeptLease, longLease } from './client/session.ts';
+export { isSuspect, usualMaxLosses } from './client/suspects.ts';
+export type { Following } from './client/watcher.ts';
+export type { FetchChunks } from './values/tree-walk.ts';
+export { ValueStore } from './values/value-store.ts';
+
+/** An agent as the local registry has it: its whole record, or at least its location. */
+export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecord>;
+
+/** Returns a random unique id of 32 hexadecimal digits. */
+export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
+
+/** One group of validators, as one node sees it. A node that follows two groups has two stores. */
+export interface Store {
+  readonly self: NodeId;
+  /** Higher at each start of this node. */
+  readonly epoch: number;
+  readonly zone: string;
+  readonly client: CommandClient;
+  readonly sessions: Sessions;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly suspects: Suspects;
+  /** The default timeout, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Looks up an agent in the local registry. */
+  locate(agent: AgentId): KnownAgent | undefined;
+  /** Returns a node's display name (`Membership.nameOf`). */
+  readonly nameOf: (node: string) => string;
+  readonly telemetry?: Telemetry | undefined;
+  sign(bytes: Uint8Array): Uint8Array;
+  readonly onError: (error: unknown, where: string) => void;
+  readonly onThrown?: OnThrown | undefined;
+}

@@ -1,0 +1,211 @@
+/**
+ * Which node holds the record of an agent. A node holds its records as one incarnation, whose lease its session renews.
+ *
+ * Invariant: a hold counts only while its incarnation is the node's present one. So that ends in constant time, and its
+ * rows are swept afterwards, in batches. Its agents become orphans then, unless it was closed.
+ */
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { RowCommandContext, RowContext, RowDeadline } from '../protocols/store/declare.ts';
+import { type Payer, type RowReader, table } from '../protocols/store/declare.ts';
+
+/** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
+export const recordLeaseMs = 10_000;
+/** Has an event when the kind has new orphans. */
+export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
+/** Tells a node the id and the token of each record that was deleted while it held it. */
+export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
+
+/** Names an incarnation: the epoch of its process, and a count within that process. */
+export type IncarnationId = [epoch: number, count: number];
+
+/** The most agents that one call sweeps, or lists. */
+const portion = 200;
+/** A loss after holding this long counts as the first in a row. Milliseconds. */
+const goodHoldMs = 60_000;
+
+export interface Incarnation {
+  readonly node: NodeId;
+  /** A token. It tells the holder whether a late command has opened an ended turn again. */
+  readonly number: number;
+  readonly turn: IncarnationId;
+  readonly until: number;
+}
+
+export interface Hold {
+  readonly kind: string;
+  readonly node: NodeId;
+  readonly session: number;
+  readonly token: number;
+  /** How many holders in a row were lost before this one. Undefined if a supervisor restarts the agent. */
+  readonly losses: number | undefined;
+  readonly since: number;
+}
+
+const incarnations = table<[node: NodeId], readonly [number: number, turn: IncarnationId, until: number]>(
+  'states.session',
+);
+/** Incarnations that are being swept. */
+const ended = table<[session: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
+const holds = table<[id: string], readonly [string, NodeId, number, number, number | undefined, number]>('states.hold');
+/** The last take of each id in an incarnation. It outlives its hold if a copy of that or an earlier take must be refused. */
+export const attempts = table<[session: number, id: string], readonly [attempt: number, isKept: boolean]>(
+  'states.attempt',
+);
+/** The tokens of deleted records, until their holder has released them. */
+const withdrawn = table<[session: number, id: string], number>('states.withdrawn');
+const orphans = table<[kind: string, id: string], number>('states.orphan');
+/** The agents with a durable call that can go on. Each is held, or an orphan. */
+const due = table<[id: string]>('states.due');
+/** The durable calls of each agent, and their descendants. The journal keeps both tables up to date. */
+export const runsOfAgent = table<[id: string, run: number]>('states.run');
+
+/** Returns the payer of a node's rows that belong to no single kind. */
+export const asHolder = (node: NodeId): Payer => ({ node, name: '' });
+const leaseOf = ({ node, until }: Incarnation): RowDeadline => ({ at: until, key: node, kind: 'timer' });
+export const compareIncarnations = (a: IncarnationId, b: IncarnationId): number => a[0] - b[0] || a[1] - b[1];
+
+export function incarnationOf(rows: RowReader, node: NodeId): Incarnation | undefined {
+  const row = rows.get(incarnations, [node]);
+  return row && { node, number: row[0], turn: row[1], until: row[2] };
+}
+
+/** Returns the client's incarnation of this turn, which it opens if necessary. Undefined if a later turn has begun. */
+export function enter(turn: IncarnationId, context: RowCommandContext): Incarnation | undefined {
+  const present = incarnationOf(context.rows, context.client);
+  const order = present === undefined ? 1 : compareIncarnations(turn, present.turn);
+  if (order <= 0) return order === 0 ? present : undefined;
+  if (present !== undefined) endIncarnation(present, false, context);
+  return lease({ node: context.client, number: context.nextToken(), turn, until: 0 }, context);
+}
+
+export function lease(session: Incarnation, context: RowContext): Incarnation {
+  const renewed = { ...session, until: context.time + recordLeaseMs };
+  const { node, number, turn, until } = renewed;
+  if (session.until > 0) context.unschedule(leaseOf(session));
+  context.rows.put(incarnations, [node], [number, turn, until], asHolder(node));
+  context.schedule(leaseOf(renewed), asHolder(node));
+  return renewed;
+}
+
+export function endIncarnation(session: Incarnation, isClosed: boolean, context: RowContext): void {
+  const { node, number } = session;
+  context.unschedule(leaseOf(session));
+  context.rows.delete(incarnations, [node]);
+  context.rows.put(ended, [number], [node, isClosed], asHolder(node));
+  sweep(number, context);
+}
+
+/** Handles the end of a lease, or goes on with a sweep. */
+export function onTimer({ key }: RowDeadline, context: RowContext): void {
+  const session = typeof key === 'string' ? incarnationOf(context.rows, key as NodeId) : undefined;
+  if (session !== undefined) endIncarnation(session, false, context);
+  if (typeof key === 'number') sweep(key, context);
+}
+
+function sweep(session: number, context: RowContext): void {
+  const { rows } = context;
+  const [node, isClosed] = rows.get(ended, [session]) as readonly [NodeId, boolean];
+  const kinds = new Set<string>();
+  for (const [[, id]] of rows.range(attempts, [session]).take(portion)) {
+    rows.delete(attempts, [session, id]);
+    rows.delete(withdrawn, [session, id]);
+    const hold = holdOf(rows, id);
+    if (hold?.session !== session) continue;
+    rows.delete(holds, [id]);
+    const isLost = !isClosed && hold.losses !== undefined;
+    if (!isLost && !isDue(rows, id)) continue;
+    rows.put(orphans, [hold.kind, id], isLost ? lossesAfter(hold, context.time) : 0, { node, name: hold.kind });
+    kinds.add(hold.kind);
+  }
+  for (const kind of kinds) context.emit(orphanTopic(kind), true);
+  if (rows.first(attempts, [session]) === undefined) rows.delete(ended, [session]);
+  else context.schedule({ at: context.time, key: session, kind: 'timer' }, asHolder(node));
+}
+
+/** Returns the hold of an id, even if its incarnation has ended. */
+function holdOf(rows: RowReader, id: string): Hold | undefined {
+  const row = rows.get(holds, [id]);
+  return row && { kind: row[0], node: row[1], session: row[2], token: row[3], losses: row[4], since: row[5] };
+}
+
+export function validHoldOf(rows: RowReader, id: string): Hold | undefined {
+  const hold = holdOf(rows, id);
+  return hold === undefined || rows.has(ended, [hold.session]) ? undefined : hold;
+}
+
+/** Returns the token of the present holder of a record, if it has one. */
+export const holderToken = (rows: RowReader, id: string): number | undefined => validHoldOf(rows, id)?.token;
+
+const lossesAfter = ({ losses = 0, since }: Hold, time: number): number => (time - since > goodHoldMs ? 1 : losses + 1);
+
+/** Returns the losses of an orphan, also of one that the sweep has not reached. Undefined if it is none. */
+export function lossesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
+  const hold = holdOf(rows, id);
+  if (hold === undefined) return rows.get(orphans, [kind, id]);
+  const isLost = rows.get(ended, [hold.session])?.[1] === false;
+  return isLost && hold.kind === kind && hold.losses !== undefined ? lossesAfter(hold, time) : undefined;
+}
+
+export function putHold(id: string, { kind, node, session, token, losses, since }: Hold, { rows }: RowContext): void {
+  rows.put(holds, [id], [kind, node, session, token, losses, since], { node, name: kind });
+}
+
+/** Also keeps the sweep from making it one. */
+export function forgetOrphan(kind: string, id: string, { rows }: RowContext): void {
+  rows.delete(orphans, [kind, id]);
+  if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
+}
+
+/** Ends an incarnation's hold of an id, or its notice of a deletion. */
+export function letGo({ number, node }: Incarnation, id: string, isUnfinished: boolean, context: RowContext): void {
+  const { rows } = context;
+  rows.delete(withdrawn, [number, id]);
+  const hold = holdOf(rows, id);
+  if (hold?.session !== number) return;
+  rows.delete(holds, [id]);
+  if ((!isUnfinished || hold.losses === undefined) && !isDue(rows, id)) return;
+  rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
+  context.emit(orphanTopic(hold.kind), true);
+}
+
+export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(runsOfAgent, [agent]) !== undefined;
+
+export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
+
+/** `node` has made the call for which the agent `KIND/KEY` is due. Undefined if it is not due. */
+export function setDue(id: string, node: NodeId | undefined, { rows, emit }: RowContext): void {
+  if (node === undefined) rows.delete(due, [id]);
+  if (node === undefined || isDue(rows, id)) return;
+  const kind = id.slice(0, id.indexOf('/'));
+  rows.put(due, [id], true, { node, name: kind });
+  if (rows.has(holds, [id]) || rows.has(orphans, [kind, id])) return;
+  rows.put(orphans, [kind, id], 0, { node, name: kind });
+  emit(orphanTopic(kind), true);
+}
+
+/** Takes a record away from its holder, and tells it. Returns whether it was held. */
+export function withdraw(id: string, context: RowContext): boolean {
+  const hold = validHoldOf(context.rows, id);
+  context.rows.delete(holds, [id]);
+  if (hold === undefined) return false;
+  context.rows.put(withdrawn, [hold.session, id], hold.token, asHolder(hold.node));
+  context.emit(holderTopic(hold.node), [id, hold.token]);
+  return true;
+}
+
+export const isWithdrawn = (rows: RowReader, session: number, id: string): boolean =>
+  rows.has(withdrawn, [session, id]);
+
+/** Returns some of the deleted records that an incarnation has not released, with their tokens. */
+export const withdrawnFrom = (rows: RowReader, session: number): (readonly [string, number])[] => [
+  ...rows
+    .range(withdrawn, [session])
+    .take(portion / 2)
+    .map(([[, id], token]) => [id, token] as const),
+];
+
+export function pageOfOrphans(rows: RowReader, kind: string, after: string | undefined) {
+  const range = rows.range(orphans, [kind], { after: after === undefined ? undefined : [kind, after] });
+  const found = [...range.take(portion / 2).map(([[, id], losses]) => [id, losses] as const)];
+  return { orphans: found, next: found.length === portion / 2 ? found.at(-1)?.[0] : undefined };
+}

@@ -1,0 +1,164 @@
+/** The rows of schedules. Each schedule has a deadline, or a place in the queue of those that are due, or neither. */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { RowContext } from '../../protocols/store/declare.ts';
+import { type Payer, type RowReader, table } from '../../protocols/store/declare.ts';
+import { alarmsPrefix, isAlarm } from './alarm-names.ts';
+import {
+  type Blocker,
+  blockedTopic,
+  type Definition,
+  dueTopic,
+  maxOverlapMs,
+  maxScheduleName,
+  type Span,
+  type Timing,
+} from './commands.ts';
+import { stateOfWork, type TargetQueue } from './targets.ts';
+import { tickId } from './tick-id.ts';
+
+/** A run or task. Its id follows from the time and the token. */
+export type Work = readonly [at: number, token: number, queue: TargetQueue];
+
+export type PastTick =
+  | readonly [what: 'started' | 'triggered', work: Work, startedAt: number]
+  /** With the code of the problem, if the schedule was stalled. */
+  | readonly [what: 'missed' | 'skipped', at: number, code: string | undefined];
+
+export interface Schedule {
+  readonly name: string;
+  readonly createdAt: number;
+  changedAt: number;
+  /** The node that set the definition. It pays for the schedule and its work. */
+  owner: NodeId;
+  definition: Definition;
+  /** A token, new with each write. */
+  version: number;
+  isPaused: boolean;
+  /** All ticks up to this time have been handled. */
+  cursor: number;
+  /** The next tick, or `cursor` if no node has computed it yet. Undefined if there is none. */
+  next: number | undefined;
+  /** Timings that were replaced while they had ticks due, each with the time of that. Oldest first. */
+  former: (readonly [timing: Timing, until: number])[];
+  /** Ticks that wait to start, oldest first. */
+  queued: number[];
+  /** The latest work that was open when it was last looked at. */
+  open: Work[];
+  /** Newest first. */
+  recent: PastTick[];
+  counts: { started: number; missed: number; skipped: number };
+  problem:
+    | { readonly since: number; readonly retryAt: number; readonly code: string; readonly message: string }
+    | undefined;
+  /** The time of its deadline. */
+  wakeAt: number | undefined;
+}
+
+export const schedules = table<[name: string], Schedule>('schedules.schedule');
+export const inputs = table<[name: string], Uint8Array>('schedules.input');
+/** The schedules that a node must fire, each with the agreed time at which it was put here. */
+export const due = table<[version: number], readonly [name: string, since: number]>('schedules.due');
+export const stalled = table<[name: string]>('schedules.stalled');
+/** Exists while schedules are due: the deadline of the next reminder, and how many went unheeded. */
+const reminders = table<[], readonly [at: number, round: number]>('schedules.reminder');
+
+/** The key of the reminder's deadline. Those of schedules are names, and those of the calls of alarms are tokens. */
+export const reminderKey = 0;
+const remindMs = 1_000;
+
+/** One account for each node: an account for each schedule would cost more than the schedule. */
+export const payerOf = ({ owner }: Pick<Schedule, 'owner'>): Payer => ({ node: owner, name: 'schedules' });
+const nobody: Payer = { node: '' as NodeId, name: '' };
+
+/** The name of an alarm may be too long for an id. The token keeps that unique. */
+export const idOf = ({ name }: Schedule, [at, token]: Work): string =>
+  tickId(isAlarm(name) ? name.slice(alarmsPrefix.length).slice(0, maxScheduleName).toWellFormed() : name, at, token);
+
+export const openWork = (rows: RowReader, schedule: Schedule): Work[] =>
+  schedule.open.filter((work) => stateOfWork(rows, work[2], idOf(schedule, work)).state === 'open');
+
+/** Returns the work that has kept the latest tick from starting, if it is still open. */
+export function blockerOf(rows: RowReader, schedule: Schedule): Blocker | undefined {
+  const { isPaused, definition, queued, recent } = schedule;
+  if (isPaused || definition.overlap === 'allow' || (queued.length === 0 && recent[0]?.[0] !== 'skipped'))
+    return undefined;
+  const [work] = openWork(rows, schedule);
+  return work && { at: work[0], id: idOf(schedule, work), queue: work[2] };
+}
+
+/** Returns the time whose ticks a node must compute, for a schedule that has been due since `since`. */
+export function spanOf(schedule: Schedule, since: number): Span | undefined {
+  const { next, former, definition, createdAt: origin, cursor: after } = schedule;
+  if (next === undefined || next > since) return undefined;
+  const [timing, upTo] = former[0] ?? [definition.timing, since];
+  return { timing, origin, after, upTo };
+}
+
+/** Returns a pause that grows with the time that was waited already. */
+export const backoffAfter = (waitedMs: number, leastMs: number, mostMs: number): number =>
+  Math.min(Math.max(Math.floor(waitedMs / 10), leastMs), mostMs);
+
+function wakeTime({ rows, time }: RowContext, schedule: Schedule): number | undefined {
+  const { isPaused, problem, next, queued, definition } = schedule;
+  if (isPaused) return undefined;
+  if (problem !== undefined) return problem.retryAt;
+  if (queued.length === 0) return next;
+  if (definition.overlap === 'allow' || openWork(rows, schedule).length === 0) return time;
+  // Runs and tasks know nothing of schedules, so the validators look again until the work has ended.
+  const last = schedule.recent.find((tick) => typeof tick[1] !== 'number');
+  const waitedMs = time - Number(last?.[2] ?? queued[0]);
+  return Math.min(next ?? Number.POSITIVE_INFINITY, time + backoffAfter(waitedMs, 250, 30_000));
+}
+
+/** Writes a schedule, and arranges for it to become due. */
+export function save(context: RowContext, schedule: Schedule): void {
+  const { rows, time } = context;
+  const { name } = schedule;
+  const payer = payerOf(schedule);
+  // An alarm that will not ring again leaves no row.
+  if (isAlarm(name) && schedule.next === undefined && schedule.queued.length === 0) {
+    remove(context, schedule);
+    return;
+  }
+  const blocker = context.features.blockers && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
+  const isBlocked = blocker !== undefined && time - blocker.at >= maxOverlapMs;
+  if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
+  dequeue(context, schedule);
+  schedule.version = context.nextToken();
+  const at = wakeTime(context, schedule);
+  schedule.wakeAt = at !== undefined && at > time ? at : undefined;
+  if (schedule.wakeAt !== undefined) context.schedule({ at: schedule.wakeAt, key: name, kind: 'timer' }, payer);
+  else if (at !== undefined) rows.put(due, [schedule.version], [name, time], payer);
+  if (schedule.problem !== undefined || isBlocked) rows.put(stalled, [name], true, payer);
+  rows.put(schedules, [name], schedule, payer);
+}
+
+export function remove(context: RowContext, schedule: Schedule): void {
+  dequeue(context, schedule);
+  context.rows.delete(schedules, [schedule.name]);
+  context.rows.delete(inputs, [schedule.name]);
+}
+
+function dequeue({ rows, unschedule }: RowContext, { name, version, wakeAt }: Schedule): void {
+  if (wakeAt === undefined) rows.delete(due, [version]);
+  else unschedule({ at: wakeAt, key: name, kind: 'timer' });
+  rows.delete(stalled, [name]);
+}
+
+/**
+ * Tells the nodes when schedules become due, and again each second until none is. So no node polls, and a lost event or
+ * a dead node costs a second. Call it after every change.
+ */
+export function announce(context: RowContext, cause: 'change' | 'progress' | 'reminder'): void {
+  const { rows, time } = context;
+  const [at, round = 0] = rows.get(reminders, []) ?? [];
+  if (rows.first(due, []) === undefined) {
+    if (at === undefined) return;
+    rows.delete(reminders, []);
+    context.unschedule({ at, key: reminderKey, kind: 'timer' });
+  } else if (at === undefined || cause === 'reminder') {
+    rows.put(reminders, [], [time + remindMs, round + 1], nobody);
+    context.schedule({ at: time + remindMs, key: reminderKey, kind: 'timer' }, nobody);
+    context.emit(dueTopic, round);
+  } else if (cause === 'progress' && round > 0) rows.put(reminders, [], [at, 0], nobody);
+}

@@ -1,0 +1,187 @@
+/** Commands, queries, answers and events of the streams reducer. */
+import * as v from 'valibot';
+import { bytes, storedValue, whole } from '../../protocols/store/declare.ts';
+import { defineRefusals } from '../../protocols/store/store.ts';
+
+/**
+ * Characters in the name of a stream, including the id of its agent.
+ * @limit Streams
+ */
+export const maxStreamName = 400;
+export const maxReaderName = 100;
+/**
+ * Named readers (`as`) whose positions one stream stores.
+ * @limit Streams
+ */
+export const maxStreamReaders = 100;
+/** The most streams in one command or one read. */
+export const maxStreamParts = 200;
+/** The most items in one row. */
+export const maxBatchItems = 1_000;
+export const maxStreamErrorBytes = 4_096;
+/** The most unanswered commands that a command can name. */
+const maxAwaited = 64;
+/** The streams of a process are interrupted when it has sent no command for this long. */
+export const writerLeaseMs = 30_000;
+export const maxGraceMs = 86_400_000;
+/** Stands for `Infinity` in a retention. */
+export const unlimited = Number.MAX_SAFE_INTEGER;
+
+const text = (least: number, most: number) => v.pipe(v.string(), v.minLength(least), v.maxLength(most));
+const name = text(1, maxStreamName);
+const prefix = text(0, maxStreamName);
+const reader = text(1, maxReaderName);
+/** Tells a stream from earlier and later ones of its name. */
+const id = text(1, 32);
+const items = v.pipe(v.array(storedValue), v.minLength(1), v.maxLength(maxBatchItems));
+const config = {
+  keepMs: v.optional(whole(1)),
+  keepBytes: v.optional(whole(1)),
+  token: v.optional(whole()),
+  /** The token of the agent whose id is the name up to its last slash. */
+  agentToken: v.optional(whole()),
+};
+/** A process numbers its writers. */
+const writer = whole(1);
+/** The last entry that the writer has stored. */
+const after = v.optional(whole());
+const stamp = v.optional(whole());
+
+/** What a stream is written for: a run (its owner's token, its id, the step), a task, or the call of an alarm. */
+const work = v.union([
+  v.strictTuple([v.literal('run'), whole(), text(1, 4_096), v.optional(whole())]),
+  v.strictTuple([v.picklist(['task', 'alarm']), whole()]),
+]);
+export type Work = v.InferOutput<typeof work>;
+
+const parts = {
+  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), work: v.optional(work), ...config }),
+  write: v.strictObject({ name, writer, items, after }),
+  close: v.strictObject({
+    name,
+    writer,
+    how: v.picklist(['end', 'fail', 'interrupted']),
+    /** An encoded `Thrown`. */
+    error: v.optional(v.pipe(storedValue, bytes(maxStreamErrorBytes))),
+    after,
+  }),
+  append: v.strictObject({ name, items, ...config }),
+  /** Stores a position. `token` is that of the reader's grant. */
+  advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
+};
+export type Verb = keyof typeof parts;
+export type Part<Of extends Verb> = v.InferOutput<(typeof parts)[Of]>;
+
+/** A process numbers these commands, so that each runs once. `awaited` are the earlier ones that it may still resend. */
+const numbered = <Of extends Verb>(verb: Of) =>
+  v.strictObject({
+    kind: v.literal(`streams.${verb}` as const),
+    epoch: whole(),
+    number: whole(1),
+    awaited: v.pipe(v.array(whole(1)), v.maxLength(maxAwaited)),
+    parts: v.pipe(v.array(parts[verb]), v.maxLength(maxStreamParts)),
+  });
+
+/** `flat` selects the names that have no slash behind the prefix, and `nested` the others. */
+const depth = v.picklist(['any', 'flat', 'nested']);
+export type Depth = v.InferOutput<typeof depth>;
+const range = { prefix, after: v.optional(prefix), depth };
+
+export const streamCommands = v.variant('kind', [
+  numbered('open'),
+  numbered('write'),
+  numbered('close'),
+  numbered('append'),
+  numbered('advance'),
+  v.strictObject({ kind: v.literal('streams.delete'), name }),
+  v.strictObject({ kind: v.literal('streams.deleteReader'), name, reader }),
+  /** Deletes some of them. Answered with `deletedStreams`. */
+  v.strictObject({ kind: v.literal('streams.deleteAll'), ...range }),
+]);
+export type StreamCommand = v.InferOutput<typeof streamCommands>;
+export type NumberedCommand = Extract<StreamCommand, { number: number }>;
+
+/** Entries count from 1. A position is the number of the last entry that was read. */
+const readRequest = v.strictTuple([name, v.union([whole(), v.picklist(['start', 'oldest', 'now'])])]);
+export type ReadRequest = v.InferOutput<typeof readRequest>;
+
+export const streamQueries = v.variant('kind', [
+  /** Answered with a page for each of the first few. */
+  v.strictObject({ kind: v.literal('streams.read'), wants: v.pipe(v.array(readRequest), v.maxLength(maxStreamParts)) }),
+  v.strictObject({ kind: v.literal('streams.info'), name }),
+  v.strictObject({ kind: v.literal('streams.list'), ...range }),
+]);
+export type StreamQuery = v.InferOutput<typeof streamQueries>;
+
+// Answers and events. They are not strict, so that a later release can add fields.
+
+/** Why a part was refused. The other parts of its command count all the same. */
+const problem = v.picklist(['stale', 'replaced', 'interrupted', 'deleted', 'is-topic', 'has-writer', 'readers']);
+export type Problem = v.InferOutput<typeof problem>;
+/** `append`, and with stamps `write`, are answered with the offset of their last item. The others get true. */
+export const outcomes = v.array(v.union([v.literal(true), problem, v.tuple([id, whole(), stamp])]));
+export type Outcome = true | Problem | Stored;
+export type Stored = [id: string, last: number, stamp?: number | undefined];
+
+export const deletedStreams = v.object({ deleted: whole(), next: v.optional(v.string()) });
+
+/** An entry that is no item. `abandoned` follows `interrupted` if no writer has come in time. */
+const mark = v.tuple([v.picklist(['restart', 'interrupted', 'end', 'fail', 'abandoned']), v.optional(bytes())]);
+export type Mark = v.InferOutput<typeof mark>;
+/** Entries that were stored together, with the time of that, and whether that time is their stamp. */
+const batch = v.tuple([whole(), v.array(v.union([bytes(), mark])), v.optional(v.literal(true))]);
+export type Batch = [at: number, entries: (Uint8Array | Mark)[], isStamped?: true | undefined];
+export const stampOf = ([at, , isStamped]: Batch): number | undefined => isStamped && at;
+
+const page = v.object({
+  id,
+  isTopic: v.boolean(),
+  /** The entries up to this number are gone. */
+  removed: whole(),
+  last: whole(),
+  /** The position that the batches follow. */
+  after: whole(),
+  batches: v.array(batch),
+  /** The stamps of the position that was asked for, and of `removed`. */
+  stamp,
+  removedStamp: stamp,
+});
+export type Page = Omit<v.InferOutput<typeof page>, 'batches'> & { batches: Batch[] };
+export const pages = v.array(v.optional(page));
+
+/** A batch that follows the position `after`, which has this stamp. Without one, the stream was created or deleted. */
+const update = v.tuple([name, id, whole(), v.optional(batch), stamp]);
+export type Update = [name: string, id: string, after: number, batch: Batch | undefined, stamp?: number | undefined];
+export const updates = v.array(update);
+
+const shown = v.object({
+  name,
+  id,
+  state: v.picklist(['topic', 'open', 'interrupted', 'ended', 'failed']),
+  removed: whole(),
+  last: whole(),
+  items: whole(),
+  bytes: whole(),
+  restarts: whole(),
+  createdAt: whole(),
+  changedAt: whole(),
+  keepMs: v.optional(whole()),
+  keepBytes: v.optional(whole()),
+  error: v.optional(bytes()),
+  removedStamp: stamp,
+  lastStamp: stamp,
+});
+export type Shown = v.InferOutput<typeof shown>;
+export const foundStream = v.optional(
+  v.object({ ...shown.entries, readers: v.array(v.object({ name: reader, position: whole(), at: whole(), stamp })) }),
+);
+export const streamsPage = v.object({ streams: v.array(shown), next: v.optional(v.string()) });
+
+/** The events of one stream. Each is a list of `Update`. */
+export const topicOf = (stream: string): string => `streams/of/${stream}`;
+/** The same for all streams, with one event for each command. */
+export const allStreamsTopic = 'streams/all';
+
+export const { accepted, refused } = defineRefusals({
+  reasons: { 'given-up': 'its sender had given up on it' },
+});

@@ -1,0 +1,66 @@
+/**
+ * Finds the run, task or alarm for which a stream is opened. This process closes the writers that the work leaves open.
+ * What becomes of an interrupted stream is up to the validators (`work-state.ts`).
+ */
+import { isNonRetryable } from '../../base/thrown.ts';
+import { heldTask } from '../../protocols/coordination/primitives/tasks/ordered-tasks.ts';
+import { currentCall } from '../../protocols/messaging/current-call.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { callOfSender } from '../schedules/ringing.ts';
+import { inRun, type PlaceInRun } from '../workflows/tenure.ts';
+import type { Work } from './commands.ts';
+import type { Writer } from './writer.ts';
+
+export interface CurrentWork {
+  readonly id: Work;
+  /** Whether the work is done again if it throws this. */
+  readonly isRetried?: ((error: unknown) => boolean) | undefined;
+  readonly watch?: (writer: Writer<unknown>) => void;
+}
+
+export const mayBeRetried = (error: unknown): boolean => !isNonRetryable(error);
+
+export function currentWork(store: Store, token: number | undefined): CurrentWork | undefined {
+  const place = inRun.getStore();
+  if (place?.tenure.run.store.client === store.client && !place.tenure.over.aborted) {
+    if (token === undefined || token === place.tenure.run.token) return ofRun(store, place, token !== undefined);
+  }
+  const task = token === undefined ? undefined : heldTask(store, token);
+  if (task !== undefined) {
+    const watch = async (writer: Writer<unknown>): Promise<void> => {
+      await task.over;
+      writer.closeUnlessUsed(store.clock, leftOpen(`Task '${task.key}'`));
+    };
+    return { id: ['task', task.number], watch: (writer) => void watch(writer) };
+  }
+  const call = currentCall();
+  const alarm = call?.phase === 'running' ? callOfSender(call.confirmedSender ?? '') : undefined;
+  return alarm === undefined ? undefined : { id: ['alarm', alarm], isRetried: mayBeRetried };
+}
+
+function ofRun({ clock }: Store, { tenure, step }: PlaceInRun, hasToken: boolean): CurrentWork {
+  const { run, over, isOfAgent } = tenure;
+  // A workflow may share a writer that has no token with other runs.
+  const isOwn = hasToken || isOfAgent;
+  const close = (writer: Writer<unknown>): void => {
+    const error = leftOpen(`Run '${run.id}'`);
+    if (tenure.endedAs === undefined) {
+      if (isOwn) writer.closeUnlessUsed(clock, over.share().reason);
+    } else if (tenure.endedAs === 'done') {
+      if (isOwn) writer.closeUnlessUsed(clock, error, 'fail', isOfAgent ? 0 : undefined);
+    } else if (isOwn) writer.abort(error);
+    else writer.closeUnlessUsed(clock, error);
+  };
+  return {
+    id: ['run', run.token, run.id, step?.call],
+    isRetried: step?.isRetried,
+    watch(writer) {
+      const onOver = (): void => close(writer);
+      over.listen(onOver);
+      void writer.left.then(() => over.unlisten(onOver));
+    },
+  };
+}
+
+const leftOpen = (work: string): Error =>
+  new Error(`${work} has ended, and left the stream open. Await 'end', or use 'pipeFrom'.`);

@@ -1,0 +1,195 @@
+/** The handle of one stream: checks arguments, and passes the work on. */
+import * as v from 'valibot';
+import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { closable } from '../../base/runtime/closable.ts';
+import { ifHandlerThrows } from '../../protocols/messaging/current-call.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { orderingArguments, orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
+import { type CurrentWork, currentWork, mayBeRetried } from './current-work.ts';
+import { errorIn, restarted } from './errors.ts';
+import { formatOffset, offsetPattern } from './offsets.ts';
+import { type NamedParts, readAs } from './positions.ts';
+import { Reading } from './reading.ts';
+import type {
+  OpenStreamOptions,
+  ReadStreamOptions,
+  Stream,
+  StreamEntry,
+  StreamInfo,
+  StreamItem,
+  StreamStatus,
+} from './streams.ts';
+import type { Writer } from './writer.ts';
+import type { Writing } from './writing.ts';
+
+export const textOf = (least: number, most: number) => {
+  const problem = `must be text of ${least} to ${most} characters`;
+  const fits = (text: string): boolean => text.length >= least && text.length <= most && text.isWellFormed();
+  return v.pipe(v.string(problem), v.check(fits, problem));
+};
+const notOffset = 'must be the offset of an entry';
+const readArguments = v.object({
+  after: v.optional(v.pipe(v.string(notOffset), v.regex(offsetPattern, notOffset))),
+  from: v.optional(oneOf('start', 'oldest', 'now')),
+  as: v.optional(textOf(1, maxReaderName)),
+  live: v.optional(v.boolean('must be true or false')),
+  ...orderingOptions,
+});
+const openArguments = v.object({
+  token: v.optional(wholeFrom(0, unlimited)),
+  graceMs: v.optional(wholeFrom(0, maxGraceMs), 60_000),
+  signal: orderingOptions.signal,
+});
+const readerArguments = v.object({ name: textOf(1, maxReaderName), ...orderingOptions });
+const isIterable = (given: unknown): boolean =>
+  Symbol.asyncIterator in Object(given) || Symbol.iterator in Object(given);
+const sourceArgument = v.object({
+  source: custom((given) => (isIterable(given) ? undefined : 'must be iterable; await it if it is a promise')),
+});
+
+export interface HandleParts extends Omit<NamedParts, 'info'> {
+  readonly writing: Writing;
+  /** What every `open` and `append` sends. */
+  readonly config: Omit<Part<'append'>, 'name' | 'items'>;
+  /** The agent that the handle belongs to. */
+  readonly owner?:
+    | { readonly id: string; readonly signal: AbortSignal; keepAwake(work: Promise<unknown>): void }
+    | undefined;
+}
+
+export class StreamHandle<T> implements Stream<T> {
+  readonly name: string;
+  readonly #parts: HandleParts;
+
+  constructor(parts: HandleParts) {
+    this.name = parts.name;
+    this.#parts = parts;
+  }
+
+  async open(options?: OpenStreamOptions): Promise<Writer<T>> {
+    const { owner, store } = this.#parts;
+    const [writer, work] = await this.#open(options);
+    work?.watch?.(writer);
+    const threw = 'The handler that opened the stream threw, and did not end it.';
+    if (owner !== undefined) ifHandlerThrows(owner.id, () => writer.closeUnlessUsed(store.clock, new Error(threw)));
+    return writer;
+  }
+
+  async #open(options: OpenStreamOptions | undefined): Promise<[Writer<T>, CurrentWork | undefined]> {
+    const { token, graceMs, signal } = checkCall('open', openArguments, options);
+    const { store, writing, name, config, owner } = this.#parts;
+    const work = options?.graceMs === undefined ? currentWork(store, token) : undefined;
+    // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
+    const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
+    const part = { name, graceMs, ...config, ...(token !== undefined && { token }), ...(work && { work: work.id }) };
+    const opening = writing.open<T>(part, over);
+    owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
+    return [await opening, work];
+  }
+
+  async pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void> {
+    checked(sourceArgument, { source });
+    const [writer, work] = await this.#open(options);
+    work?.watch?.(writer);
+    const isRetried = options?.token === undefined ? work?.isRetried : mayBeRetried;
+    await writer.pipe(source, (error) => isRetried?.(error) === true);
+  }
+
+  async append(value: T): Promise<string> {
+    const { writing, name, config, owner } = this.#parts;
+    owner?.signal.throwIfAborted();
+    return writing.append({ name, ...config }, value);
+  }
+
+  read(options?: ReadStreamOptions): AsyncIterable<StreamEntry<T>> {
+    const given = checkCall('read', readArguments, options);
+    return closable(given.signal, (over) => this.#entries(given, over));
+  }
+
+  items(options?: ReadStreamOptions): AsyncIterable<StreamItem<T>> {
+    const given = checkCall('items', readArguments, options);
+    return closable(given.signal, (over) => this.#items(given, over));
+  }
+
+  async info(options?: OrderingOptions): Promise<StreamInfo | undefined> {
+    checkCall('info', orderingArguments, options);
+    const { client } = this.#parts.store;
+    const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
+    const found = parseReply(foundStream, accepted(answer));
+    if (found === undefined) return undefined;
+    const readers = found.readers.map(({ name, position, stamp, at }) => ({
+      name,
+      offset: formatOffset({ id: found.id, position, stamp }),
+      lag: found.last - position,
+      missed: Math.max(0, found.removed - position),
+      at,
+    }));
+    return { ...statusOf(found), readers };
+  }
+
+  async deleteReader(name: string, options?: OrderingOptions): Promise<boolean> {
+    checkCall('deleteReader', readerArguments, options, { name });
+    return this.#delete({ kind: 'streams.deleteReader', reader: name }, options);
+  }
+
+  async delete(options?: OrderingOptions): Promise<boolean> {
+    checkCall('delete', orderingArguments, options);
+    return this.#delete({ kind: 'streams.delete' }, options);
+  }
+
+  async #delete(command: { kind: string; reader?: string }, options: OrderingOptions | undefined): Promise<boolean> {
+    const { client } = this.#parts.store;
+    return parseReply(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
+  }
+
+  async *#entries(options: ReadStreamOptions, over: AbortSignal): AsyncGenerator<StreamEntry<T>, void> {
+    let isEndless = options.as !== undefined;
+    try {
+      if (options.as !== undefined) {
+        yield* readAs<T>({ ...this.#parts, info: (within) => this.info(within) }, options.as, options, over);
+        return;
+      }
+      using reading = new Reading<T>(this.#parts, options, over);
+      if ((await reading.begin()) === undefined) return;
+      isEndless = reading.cursor.found?.isTopic === true;
+      for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) yield entry;
+    } catch (error) {
+      // A worker's loop ends with its mesh. Any other must not look as if it had seen the whole stream.
+      const isOver = isEndless && options.live !== false && isQuorateError(error, 'STOPPED');
+      if (!over.aborted && !isOver) throw error;
+    }
+  }
+
+  async *#items(options: ReadStreamOptions, over: AbortSignal): AsyncGenerator<StreamItem<T>, void> {
+    let hasItems = options.after !== undefined || options.as !== undefined;
+    for await (const entry of this.#entries(options, over)) {
+      if (entry.type === 'restart' && hasItems) throw restarted(this.name, entry.offset);
+      if (entry.type !== 'item') continue;
+      hasItems = true;
+      yield entry;
+    }
+  }
+}
+
+const limitIn = (stored: number | undefined): number | undefined =>
+  stored === unlimited ? Number.POSITIVE_INFINITY : stored;
+
+export function statusOf(shown: Shown): StreamStatus {
+  const { name, id, state, items, bytes, restarts, createdAt, changedAt } = shown;
+  return {
+    name,
+    state,
+    items,
+    bytes,
+    restarts,
+    firstOffset: formatOffset({ id, position: shown.removed, stamp: shown.removedStamp }),
+    lastOffset: formatOffset({ id, position: shown.last, stamp: shown.lastStamp }),
+    createdAt,
+    changedAt,
+    keepMs: limitIn(shown.keepMs),
+    keepBytes: limitIn(shown.keepBytes),
+    error: errorIn(shown.error),
+  };
+}

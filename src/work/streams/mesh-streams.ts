@@ -1,0 +1,118 @@
+/** `mesh.streams`, and the `streams` of agents. */
+import * as v from 'valibot';
+import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import type { OwnedResources } from '../owned-resources.ts';
+import { accepted, type Depth, deletedStreams, maxStreamName, streamsPage, unlimited } from './commands.ts';
+import { Feed } from './feed.ts';
+import { type HandleParts, StreamHandle, statusOf, textOf } from './handle.ts';
+import { Sender } from './sender.ts';
+import type { AgentStreams, ListStreamsOptions, Stream, StreamRetention, StreamStatus, Streams } from './streams.ts';
+import { Writing } from './writing.ts';
+
+/** How long a node that stops waits for its last items and positions to be stored. */
+const drainMs = 3_000;
+
+const isLimit = (given: unknown): boolean =>
+  given === Number.POSITIVE_INFINITY || (Number.isSafeInteger(given) && (given as number) > 0);
+const limit = v.optional(
+  custom<number>((given) => (isLimit(given) ? undefined : 'must be a whole number above 0, or Infinity')),
+);
+const getArguments = v.object({ name: textOf(1, maxStreamName), keepMs: limit, keepBytes: limit });
+const ownName = v.object({
+  name: v.pipe(textOf(1, maxStreamName), v.excludes('/', "must have no slash: the agent's id is put before it")),
+});
+const prefixArguments = v.object({ prefix: textOf(1, maxStreamName), ...orderingOptions });
+const listArguments = v.object({
+  prefix: v.optional(textOf(0, maxStreamName), ''),
+  after: v.optional(textOf(0, maxStreamName)),
+  ...orderingOptions,
+});
+
+export interface StreamsParts extends Pick<HandleParts, 'store' | 'coordination'> {
+  /** As in `Sender`. */
+  readonly defer: (run: () => void) => void;
+}
+
+/** One instance of an agent. */
+export interface StreamOwner extends NonNullable<HandleParts['owner']> {
+  readonly token: number | undefined;
+}
+
+export class MeshStreams implements Streams {
+  readonly #shared: Omit<HandleParts, 'name' | 'config'>;
+
+  constructor({ store, coordination, defer }: StreamsParts) {
+    const sender = new Sender(store, defer);
+    const writing = new Writing(store, sender);
+    this.#shared = { store, coordination, sender, writing, feed: new Feed(store), positions: new Set() };
+  }
+
+  get<T>(name: string, retention?: StreamRetention): Stream<T> {
+    return this.#get(name, retention, undefined);
+  }
+
+  list(options?: ListStreamsOptions): AsyncIterable<StreamStatus> {
+    return this.#list('', options);
+  }
+
+  async deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
+    checkCall('deleteAll', prefixArguments, options, { prefix });
+    return this.#deleteAll(prefix, 'any', options);
+  }
+
+  of(owner: StreamOwner): AgentStreams {
+    return {
+      get: (name, retention) => this.#get(`${owner.id}/${checked(ownName, { name }).name}`, retention, owner),
+      list: (options) => this.#list(`${owner.id}/`, options),
+    };
+  }
+
+  /** A stream belongs to the agent whose id is its name up to the last slash. */
+  readonly resources: OwnedResources = {
+    delete: async (id, options) => (await this.#deleteAll(`${id}/`, 'flat', options)) > 0,
+    deleteAll: async (prefix, options) => void (await this.#deleteAll(prefix, 'nested', options)),
+  };
+
+  async stop(): Promise<void> {
+    const { store, writing, sender, feed, positions } = this.#shared;
+    const pending = [...writing.stop(), ...[...positions].map((position) => position.flush())];
+    feed.stop();
+    if (pending.length > 0) await within(store.clock, drainMs, Promise.allSettled(pending));
+    sender.stop();
+  }
+
+  #get<T>(name: string, retention: StreamRetention | undefined, owner: StreamOwner | undefined): Stream<T> {
+    const { keepMs, keepBytes } = checkCall('get', getArguments, retention, { name });
+    const config = {
+      ...(keepMs !== undefined && { keepMs: Math.min(keepMs, unlimited) }),
+      ...(keepBytes !== undefined && { keepBytes: Math.min(keepBytes, unlimited) }),
+      ...(owner?.token !== undefined && { token: owner.token, agentToken: owner.token }),
+    };
+    return new StreamHandle({ ...this.#shared, name, config, owner });
+  }
+
+  async *#list(base: string, options: ListStreamsOptions = {}): AsyncGenerator<StreamStatus, void> {
+    const { prefix, after, ...waiting } = checkCall('list', listArguments, options);
+    const { client } = this.#shared.store;
+    const range = { prefix: base + prefix, after: after === undefined ? undefined : base + after };
+    const query = { kind: 'streams.list', ...range, depth: base === '' ? 'any' : 'flat' };
+    for await (const { streams } of client.pages(query, streamsPage, ({ next }) => next, waiting))
+      yield* streams.map(statusOf);
+  }
+
+  async #deleteAll(prefix: string, depth: Depth, options: OrderingOptions | undefined): Promise<number> {
+    const { client } = this.#shared.store;
+    let count = 0;
+    let after: string | undefined;
+    do {
+      const answer = await client.repeat({ kind: 'streams.deleteAll', prefix, after, depth }, options);
+      const { deleted, next } = parseReply(deletedStreams, accepted(answer));
+      count += deleted;
+      after = next;
+    } while (after !== undefined);
+    return count;
+  }
+}

@@ -1,0 +1,105 @@
+/** The answers to queries about streams. Each reads a bounded number of rows, and fits into a reply. */
+import { encodeValue } from '../../base/encoding/codec.ts';
+import type { Value } from '../../base/value.ts';
+import type { RowReader } from '../../protocols/store/declare.ts';
+import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
+import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
+
+/** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
+const maxPageBytes = 56 * 1024;
+const maxPageRows = 800;
+const maxListed = 100;
+/** Upper bounds for what is encoded around them. */
+const [pageBytes, stampsBytes, batchBytes, entryBytes] = [120, 40, 16, 3];
+
+export const isWithin = ({ prefix, depth }: { prefix: string; depth: Depth }, name: string): boolean =>
+  depth === 'any' || name.includes('/', prefix.length) === (depth === 'nested');
+
+/** Leaves out a stamp that is undefined, because answers without the feature `stamps` have no such field. */
+const stamped = (field: string, stamp: number | undefined): object | undefined =>
+  stamp === undefined ? undefined : { [field]: stamp };
+
+export function answerTo(query: StreamQuery, rows: RowReader): Value {
+  if (query.kind === 'streams.read') return read(rows, query.wants);
+  if (query.kind === 'streams.info') {
+    const head = rows.get(heads, [query.name]);
+    if (head === undefined) return undefined;
+    const readers = rows.range(positions, [head.key]).map(([[, name], [position, , at]]) => ({
+      name,
+      position,
+      at,
+      ...stamped('stamp', stampAt(rows, head, position)),
+    }));
+    return { ...shown(rows, query.name, head), readers: [...readers] };
+  }
+  const streams: Shown[] = [];
+  let [seen, bytes] = [0, 0];
+  for (const [name, head] of headsIn(rows, query.prefix, query.after)) {
+    if (isWithin(query, name)) {
+      streams.push(shown(rows, name, head));
+      bytes += encodeValue(streams.at(-1)).length;
+    }
+    if (++seen === maxListed || bytes >= maxPageBytes) return { streams, next: name };
+  }
+  return { streams };
+}
+
+function shown(rows: RowReader, name: string, head: Head): Shown {
+  const { state, removed, last, items, bytes, restarts, createdAt, changedAt, keepMs, keepBytes } = head;
+  const counts = { removed, last, items, bytes, restarts };
+  return {
+    name,
+    id: idOf(head),
+    state,
+    ...counts,
+    createdAt,
+    changedAt,
+    keepMs,
+    keepBytes,
+    error: errorOf(rows, head),
+    ...stamped('removedStamp', head.removedStamp),
+    ...stamped('lastStamp', head.lastStamp),
+  };
+}
+
+function positionOf(head: Head, from: ReadRequest[1]): number {
+  if (from === 'oldest') return head.removed;
+  if (from === 'start') return Math.max(head.removed, head.start);
+  const wanted = from === 'now' ? head.last : from;
+  // A reader learns how a stream ended from its last entry.
+  return wanted === head.last && hasEnded(head) ? wanted - 1 : wanted;
+}
+
+function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined)[] {
+  const pages: (Page | undefined)[] = [];
+  let [bytes, count] = [0, 0];
+  const isFull = (): boolean => bytes >= maxPageBytes || count >= maxPageRows;
+  for (const [name, from] of wants) {
+    if (isFull()) break;
+    const head = rows.get(heads, [name]);
+    count += 1;
+    if (head === undefined) {
+      pages.push(undefined);
+      continue;
+    }
+    const { key, removed, last } = head;
+    const after = positionOf(head, from);
+    const found: Batch[] = [];
+    const stamp = stampAt(rows, head, typeof from === 'number' ? from : after);
+    const stamps = { ...stamped('stamp', stamp), ...stamped('removedStamp', head.removedStamp) };
+    bytes += pageBytes + (head.lastStamp === undefined ? 0 : stampsBytes);
+    pages.push({ id: idOf(head), isTopic: head.state === 'topic', removed, last, after, batches: found, ...stamps });
+    if (after < removed || after >= last) continue;
+    for (const [[, end], [at, all, isStamped]] of rows.range(batches, [key], { after: [key, after] })) {
+      const entries = all.slice(Math.max(0, all.length - (end - after)));
+      found.push(isStamped ? [at, entries, true] : [at, entries]);
+      bytes += entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), batchBytes);
+      count += 1;
+      if (isFull()) break;
+    }
+  }
+  return pages;
+}
+
+export const sizeOf = (entry: Batch[1][number]): number =>
+  entry instanceof Uint8Array ? entry.length : 16 + (entry[1]?.length ?? 0);

@@ -1,0 +1,218 @@
+/**
+ * Streams in rows. A stream is a log of numbered entries: items, and marks for what became of its writers. One command
+ * carries parts for many streams.
+ *
+ * Invariants:
+ * - An entry never changes, and entries are removed only from the front.
+ * - Only the last writer that opened a stream adds items to it, and only until the next mark.
+ * - Every entry is in an event, with its number. So a reader notices a lost event at the next one.
+ * - A part that is refused changes nothing, except that a writer whose items are missing has its stream interrupted.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type {
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReader,
+  RowReducer,
+} from '../../protocols/store/declare.ts';
+import { type Answer, done } from '../../protocols/store/declare.ts';
+import { holderToken } from '../holds.ts';
+import {
+  maxStreamReaders,
+  type NumberedCommand,
+  type Outcome,
+  type Part,
+  type Problem,
+  type StreamCommand,
+  type StreamQuery,
+  streamCommands,
+  streamQueries,
+} from './commands.ts';
+import { endLeases, once, onProducerDue } from './producers.ts';
+import { answerTo, isWithin } from './queries.ts';
+import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
+import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
+import { isDurableCall } from './work-state.ts';
+
+/** The most streams that one `deleteAll` looks at. */
+const maxDeleted = 50;
+/** The rows that go with each of them at once. */
+const sweptRows = 10;
+
+const needs: Partial<Record<StreamCommand['kind'], QuotaClass>> = {
+  'streams.open': 'new',
+  'streams.append': 'new',
+  'streams.write': 'open',
+  'streams.advance': 'open',
+};
+
+interface Sender {
+  readonly changes: Changes;
+  readonly node: NodeId;
+  readonly epoch: number;
+}
+
+export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
+  readonly name = 'streams';
+  readonly commands = streamCommands;
+  readonly queries = streamQueries;
+  readonly renewal = 'streams.close';
+
+  quotaClassOf({ kind }: StreamCommand): QuotaClass {
+    return needs[kind] ?? 'end';
+  }
+
+  apply(command: StreamCommand, context: RowCommandContext): Answer {
+    const changes = new Changes(context);
+    const answer =
+      'parts' in command
+        ? once(context, command, () => perform({ changes, node: context.client, epoch: command.epoch }, command))
+        : erase(changes, command);
+    changes.announce();
+    return answer;
+  }
+
+  query(query: StreamQuery, rows: RowReader): Answer {
+    return done(answerTo(query, rows));
+  }
+
+  expire(deadline: RowDeadline, context: RowContext): void {
+    const { key } = deadline;
+    const changes = new Changes(context);
+    if (typeof key === 'number') sweep(context, key);
+    else if (key.startsWith(streamPrefix)) onDue(changes, key.slice(streamPrefix.length), deadline);
+    else onProducerDue(changes, key);
+    changes.announce();
+  }
+
+  lost(node: NodeId, epoch: number, context: RowContext): void {
+    endLeases(context, node, epoch);
+  }
+}
+
+function perform(sender: Sender, command: NumberedCommand): Outcome[] {
+  switch (command.kind) {
+    case 'streams.open':
+      return command.parts.map((part) => open(sender, part));
+    case 'streams.append':
+      return command.parts.map((part) => append(sender, part));
+    case 'streams.advance':
+      return command.parts.map((part) => advance(sender, part));
+    default:
+      return command.parts.map((part) => asWriter(sender, part));
+  }
+}
+
+function adopt(head: Head, { keepMs, keepBytes, token }: Part<'open' | 'append'>): void {
+  if (keepMs !== undefined) head.keepMs = keepMs;
+  if (keepBytes !== undefined) head.keepBytes = keepBytes;
+  if (token !== undefined) head.token = token;
+}
+
+/** True if another instance holds the agent's record. One that has no record is fenced by each stream's own token. */
+const isReplaced = (rows: RowReader, name: string, agentToken: number | undefined): boolean =>
+  agentToken !== undefined && (holderToken(rows, name.slice(0, name.lastIndexOf('/'))) ?? 0) > agentToken;
+
+const isStale = (rows: RowReader, part: Part<'open' | 'append'>, head: Head | undefined): boolean =>
+  (part.token !== undefined && part.token < (head?.token ?? 0)) || isReplaced(rows, part.name, part.agentToken);
+
+function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
+  const { context } = changes;
+  const { name, writer, graceMs } = part;
+  const known = context.rows.get(heads, [name]);
+  if (known?.state === 'topic') return 'is-topic';
+  if (isStale(context.rows, part, known)) return 'stale';
+  const head = known ?? changes.create(name, node, 'open');
+  if (known !== undefined) {
+    changes.mark(name, head, ['restart', undefined]);
+    head.start = head.last;
+    head.restarts += 1;
+  }
+  Object.assign(head, { owner: node, writer: [epoch, writer, graceMs, part.agentToken] });
+  if (part.work === undefined) delete head.work;
+  else head.work = [part.work, context.time];
+  const mayFallBack = context.features.streamFallbacks && part.token !== undefined;
+  if (mayFallBack && part.work !== undefined && !isDurableCall(context.rows, part.work)) head.awaitsFallback = true;
+  else delete head.awaitsFallback;
+  adopt(head, part);
+  context.rows.put(held, [node, epoch, name], true, payerOf(node, name));
+  save(context, name, head);
+  return true;
+}
+
+function problemOf({ node, epoch }: Sender, head: Head, writer: number): Problem | undefined {
+  if (head.owner !== node || head.writer?.[0] !== epoch || head.writer[1] !== writer) return 'replaced';
+  return head.state === 'open' ? undefined : 'interrupted';
+}
+
+function asWriter(sender: Sender, part: Part<'write' | 'close'>): Outcome {
+  const { changes, node } = sender;
+  const { name } = part;
+  const head = changes.context.rows.get(heads, [name]);
+  if (head === undefined) return 'deleted';
+  const problem = problemOf(sender, head, part.writer);
+  if (problem !== undefined) return problem;
+  const isLeaving = 'how' in part && part.how === 'interrupted';
+  if (!isLeaving && isReplaced(changes.context.rows, name, head.writer?.[3])) return 'stale';
+  // The mesh was restored from a backup that lacks some of this writer's items.
+  const hasGap = part.after !== undefined && part.after !== head.last;
+  if (hasGap) changes.mark(name, head, ['interrupted', undefined]);
+  else if ('items' in part) changes.add(name, head, part.items, node);
+  else changes.mark(name, head, [part.how, part.error]);
+  save(changes.context, name, head);
+  if (hasGap) return 'interrupted';
+  return 'items' in part && head.lastStamp !== undefined ? endOf(head) : true;
+}
+
+const endOf = (head: Head): Outcome =>
+  head.lastStamp === undefined ? [idOf(head), head.last] : [idOf(head), head.last, head.lastStamp];
+
+function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
+  const { name } = part;
+  const known = changes.context.rows.get(heads, [name]);
+  if (known !== undefined && known.state !== 'topic') return 'has-writer';
+  if (isStale(changes.context.rows, part, known)) return 'stale';
+  const head = known ?? changes.create(name, node, 'topic');
+  adopt(head, part);
+  changes.add(name, head, part.items, node);
+  save(changes.context, name, head);
+  return endOf(head);
+}
+
+function advance({ changes, node }: Sender, part: Part<'advance'>): Outcome {
+  const { name, id, reader, token, position, stamp } = part;
+  const { rows, time } = changes.context;
+  const head = rows.get(heads, [name]);
+  if (head === undefined || idOf(head) !== id) return 'deleted';
+  if (stamp !== undefined && position >= head.removed && stamp !== stampAt(rows, head, position)) return 'deleted';
+  const known = rows.get(positions, [head.key, reader]);
+  if (known === undefined) {
+    if (head.readers >= maxStreamReaders) return 'readers';
+    head.readers += 1;
+    save(changes.context, name, head);
+  } else if (token < known[1]) return 'stale';
+  rows.put(positions, [head.key, reader], [Math.min(position, head.last), token, time], payerOf(node, name));
+  return true;
+}
+
+function erase(changes: Changes, command: Exclude<StreamCommand, NumberedCommand>): Answer {
+  const { context } = changes;
+  if (command.kind === 'streams.deleteAll') {
+    const found = [...headsIn(context.rows, command.prefix, command.after).take(maxDeleted)];
+    const doomed = found.filter(([name]) => isWithin(command, name));
+    for (const [name, head] of doomed) remove(changes, name, head, sweptRows);
+    return done({ deleted: doomed.length, next: found[maxDeleted - 1]?.[0] });
+  }
+  const { name } = command;
+  const head = context.rows.get(heads, [name]);
+  if (head === undefined) return done(false);
+  if (command.kind === 'streams.delete') remove(changes, name, head, maxDeleted * sweptRows);
+  else {
+    if (!context.rows.delete(positions, [head.key, command.reader])) return done(false);
+    head.readers -= 1;
+    save(context, name, head);
+  }
+  return done(true);
+}

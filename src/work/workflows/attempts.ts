@@ -1,0 +1,335 @@
+/** Runs the functions of one run's steps and undos: with retries and timeouts, when a slot is free and no pause holds. */
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../base/errors.ts';
+import { during, type Work } from '../../base/reporting/telemetry.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import type { Semaphore } from '../../base/runtime/semaphore.ts';
+import type { Turns } from '../../base/runtime/turns.ts';
+import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
+import { isNonRetryable } from '../../base/thrown.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { underLease } from '../../protocols/store/store.ts';
+import type { StepContext, StepOptions } from './calls.ts';
+import { encodeAbort, encodeFailure, tooLate } from './failures.ts';
+import type { OwnJournal } from './own-journal.ts';
+import type { Failures } from './progress.ts';
+import { noteAfterMs } from './slow-steps.ts';
+import { AttemptContext } from './step-context.ts';
+import { inRun, type Tenure } from './tenure.ts';
+import { WideAbort } from './wide-abort.ts';
+
+export type Tries = {
+  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
+};
+
+export interface AttemptParts {
+  readonly store: Pick<Store, 'clock' | 'rng' | 'telemetry' | 'onError' | 'onThrown'>;
+  readonly id: string;
+  readonly workflow: string;
+  readonly token: number;
+  /** Limits the concurrent steps of all runs of this definition on this node. */
+  readonly slots: Semaphore;
+  /** Shared by all runs of this node. */
+  readonly turns: Turns;
+  /** How long this node keeps its runs without renewing its lease. */
+  readonly leaseMs: number;
+  /** Returns this node's estimate of agreed time. */
+  readonly agreedNow: () => number;
+}
+
+export interface Job {
+  readonly options: Tries;
+  readonly call: number;
+  readonly key: string;
+  readonly name: string;
+  readonly run: (context: StepContext) => unknown;
+  /** It only waits for a child run. That takes no slot, because the child may need it. */
+  readonly isChild: boolean;
+  readonly isUndo: boolean;
+  /** The attempts of earlier owners. */
+  readonly earlier: Failures | undefined;
+  /** Called before each attempt. The attempt waits for a promise that it returns. */
+  readonly onBegin: () => Promise<void> | undefined;
+}
+
+export interface Tried {
+  readonly kind: 'done' | 'failed';
+  readonly value: Uint8Array;
+  readonly tries: number;
+  readonly error?: unknown;
+}
+
+export const abandoned = new Error('The job has no outcome on this node.');
+
+const longestBackoffMs = 60_000;
+
+export class Attempts {
+  readonly #parts: AttemptParts;
+  readonly #journal: OwnJournal;
+  readonly #tenure: Tenure;
+  /** The run is being handed over. A step that waits for a retry is left to another node. */
+  #isLeaving = false;
+  /** Aborts then, or with the end of the tenure. */
+  readonly #gone = new WideAbort();
+  /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
+  readonly #halted = new WideAbort();
+  /** Each with `isDetached`. */
+  readonly #running = new Map<Promise<boolean>, boolean>();
+  /** Set while the run is paused. */
+  #pause: PromiseWithResolvers<void> | undefined;
+  /** How many jobs wait for a slot, and how many hold one. */
+  #queued = 0;
+  #withSlot = 0;
+
+  constructor(parts: AttemptParts, journal: OwnJournal, tenure: Tenure) {
+    this.#parts = parts;
+    this.#journal = journal;
+    this.#tenure = tenure;
+  }
+
+  /** Identifies the attempt in which the calling code runs, if that is one of this run. */
+  get current(): object | undefined {
+    const place = inRun.getStore();
+    return place?.tenure === this.#tenure ? place.step : undefined;
+  }
+
+  get isQueued(): boolean {
+    return this.#queued > 0 && this.#withSlot === 0;
+  }
+
+  get hasSlot(): boolean {
+    return this.#withSlot > 0;
+  }
+
+  /** All that is running waits for children. */
+  get isWithChildren(): boolean {
+    return this.#running.size > 0 && this.#steps().length === 0;
+  }
+
+  /** No step runs, or is about to. */
+  get isResting(): boolean {
+    return this.#pause !== undefined ? this.#withSlot === 0 : this.#steps().length === 0;
+  }
+
+  /** Blocks new steps until `resume`. */
+  hold(): void {
+    this.#pause ??= Promise.withResolvers();
+  }
+
+  resume(): void {
+    this.#pause?.resolve();
+    this.#pause = undefined;
+  }
+
+  /** Abandons the steps that wait for their turn. Undos and the waits for children go on. */
+  halt(reason: unknown): void {
+    this.#halted.abort(reason);
+  }
+
+  /** Abandons all jobs that wait for their turn. */
+  stop(reason: unknown): void {
+    this.#gone.abort(reason);
+    this.halt(reason);
+  }
+
+  /** Starts no more steps, and resolves when the running ones have ended. Child runs continue without this node. */
+  async drain(): Promise<void> {
+    this.#isLeaving = true;
+    this.stop(stopped());
+    for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
+  }
+
+  #steps(): Promise<boolean>[] {
+    return [...this.#running].flatMap(([one, isDetached]) => (isDetached ? [] : [one]));
+  }
+
+  /** Resolves when nothing is running. */
+  async idle(): Promise<void> {
+    while (this.#running.size > 0) await Promise.all(this.#running.keys());
+  }
+
+  /**
+   * Counts a step or an undo as running until it has settled. Resolves with false if it was abandoned. `drain` does not
+   * wait for work that `isDetached`.
+   */
+  track(work: Promise<void>, isDetached = false): Promise<boolean> {
+    const running: Promise<boolean> = work.then(
+      () => this.#running.delete(running),
+      (error: unknown) => {
+        this.#running.delete(running);
+        const isHalted = this.#gone.aborted || (this.#halted.aborted && error === this.#halted.share().reason);
+        if (error !== abandoned && !isHalted) this.#parts.store.onError(error, `workflow run '${this.#parts.id}'`);
+        return false;
+      },
+    );
+    this.#running.set(running, isDetached);
+    return running;
+  }
+
+  /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
+  async try(job: Job, unwanted: WideAbort): Promise<Tried> {
+    const { call, name, earlier } = job;
+    const { backoffMs = 1_000, signal } = job.options;
+    const { store, agreedNow } = this.#parts;
+    const backoff = new Backoff(store.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
+    const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
+    let waitMs = 0;
+    for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
+    if (earlier !== undefined) waitMs += earlier.at - agreedNow();
+    let isLimitShown = false;
+    for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
+      try {
+        if (waitMs > 0) await pause(store.clock, waitMs, firstOf(needless.share(), signal));
+      } catch (error) {
+        if (signal === undefined || needless.aborted) throw error;
+        return { kind: 'failed', value: encodeAbort(signal), tries: Math.max(1, attempt - 1) };
+      }
+      const tried = await this.#attempt(job, attempt, unwanted, needless);
+      if (tried.isFinal) return tried;
+      const { error, value } = tried;
+      if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
+      const limitedMs = limitedForMs(error);
+      if (!isRetried(job, attempt, error)) return tried;
+      const counts = isCounted(error);
+      if (counts) attempt += 1;
+      waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
+      // A spent budget may hold a step for weeks. One note says so, however often the step asks.
+      const showsLimit: boolean = limitedMs !== undefined && limitedMs >= noteAfterMs && !isLimitShown;
+      if (counts || showsLimit) {
+        isLimitShown = showsLimit;
+        await this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value });
+      }
+      await tried.left; // An attempt that timed out may still be running.
+    }
+  }
+
+  async #attempt(
+    job: Job,
+    attempt: number,
+    unwanted: WideAbort,
+    needless: WideAbort,
+  ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
+    const { key, name, run } = job;
+    const { timeoutMs, signal } = job.options;
+    const { store, id, token, leaseMs, turns } = this.#parts;
+    const { clock, telemetry } = store;
+    const leave = await this.#enter(job, needless);
+    const noted = job.onBegin();
+    if (noted !== undefined) await noted;
+    for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
+    if (needless.aborted) leave();
+    needless.throwIfAborted();
+    const late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
+    const context = new AttemptContext(
+      key,
+      token,
+      attempt,
+      unwanted,
+      signal ? firstOf(late?.signal, signal) : late?.signal,
+    );
+    const work = async (): Promise<unknown> => run(context);
+    const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
+    const step = { call: job.call, isRetried: (error: unknown) => isRetried(job, attempt, error) };
+    let blocked: QuorateError | undefined;
+    const running = underLease(
+      () => inRun.run({ tenure: this.#tenure, step }, traced),
+      `Step '${name}'`,
+      leaseMs,
+      store,
+      (error) => {
+        blocked = error;
+        store.onError(error, `workflow run '${id}'`);
+      },
+    );
+    /** Set if the attempt is aborted. It keeps its slot until it ends, or for a grace period. */
+    let left: Promise<void> | undefined;
+    const linger = (): void => {
+      left ??= hasLeft(clock, running, context.signal).then(leave);
+    };
+    unwanted.listen(linger);
+    let hasReturned = false;
+    try {
+      const result = await untilAborted(running, late?.signal);
+      hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
+      return { kind: 'done', value: encodeLarge('The result of a step', result), tries: attempt, isFinal: true };
+    } catch (error) {
+      if (late?.signal.aborted) {
+        linger();
+        void this.track(left as Promise<void>, true);
+      }
+      // The step blocked the event loop until the lease was lost. A retry would do the same.
+      if (blocked !== undefined && this.#tenure.over.aborted) {
+        return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
+      }
+      unwanted.throwIfAborted();
+      if (error !== abandoned) store.onThrown?.(error, `Step '${name}' of run '${id}'`);
+      return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
+    } finally {
+      late?.[Symbol.dispose]();
+      unwanted.unlisten(linger);
+      if (left === undefined) leave();
+    }
+  }
+
+  #workOn(step: string, key: string): Work {
+    const { workflow, id } = this.#parts;
+    // The process that started the run may be gone, so the parent span comes from the journal.
+    const { name: traceparent } = this.#journal.entries[0] ?? {};
+    const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
+    return {
+      name: `${workflow} ${step}`,
+      kind: 'internal',
+      parent: traceparent === undefined ? undefined : { traceparent },
+      details: { 'quorate.run': id, 'quorate.key': key },
+      duration: { metric: 'quorate.step.duration', labels },
+    };
+  }
+
+  /**
+   * Waits until the run is not paused, a slot is free, and the results of earlier steps do not pile up. Returns a function
+   * that frees the slot.
+   */
+  async #enter({ isChild }: Job, needless: WideAbort): Promise<() => void> {
+    const { slots } = this.#parts;
+    const leave = (): void => {
+      if (isChild) return;
+      this.#withSlot -= 1;
+      slots.release();
+    };
+    for (;;) {
+      needless.throwIfAborted();
+      if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
+      if (!isChild) {
+        if (!slots.tryAcquire()) await this.#queue(needless);
+        this.#withSlot += 1;
+      }
+      while (this.#journal.isBehind && !this.#tenure.over.aborted) await this.#journal.written();
+      if (this.#pause === undefined) return leave;
+      leave();
+    }
+  }
+
+  async #queue(needless: WideAbort): Promise<void> {
+    this.#queued += 1;
+    try {
+      await this.#parts.slots.acquire(needless.share());
+    } finally {
+      this.#queued -= 1;
+    }
+  }
+}
+
+const isCounted = (error: unknown): boolean => limitedForMs(error) === undefined && !lacksQuorum(error);
+
+const isRetried = ({ options: { retries = 0 } }: Job, attempt: number, error: unknown): boolean =>
+  !isCounted(error) || (attempt <= retries && !isPermanent(error));
+
+const isPermanent = (error: unknown): boolean =>
+  isNonRetryable(error) ||
+  (isQuorateError(error) && (error.code === 'PAYLOAD_TOO_LARGE' || error.data['reason'] === 'called-in-step'));
+
+const isShutdown = (error: unknown): boolean =>
+  isQuorateError(error) && (error.code === 'STOPPED' || error.data['reason'] === 'stopped');
+
+const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORUM');

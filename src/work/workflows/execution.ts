@@ -1,0 +1,390 @@
+/**
+ * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
+ * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
+ * to the journal before the code receives it (`delivery.ts`), unless the run is optimistic (`optimism.ts`). If the name of
+ * a call differs from the journal's entry for that number, the code has changed.
+ */
+
+import { whenSettled } from '../../base/catching.ts';
+import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { RunControl } from '../../base/forwarding.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import type { OwnContext } from '../../base/runtime/own-context.ts';
+import type { Value } from '../../base/value.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { type AttemptParts, Attempts } from './attempts.ts';
+import { Children, type ChildrenParts } from './children.ts';
+import { lossNote } from './crash-count.ts';
+import { CrashIsolation } from './crash-isolation.ts';
+import { Delivery } from './delivery.ts';
+import {
+  calledInStep,
+  causeIn,
+  decoded,
+  encodeFailure,
+  notAwaited,
+  notOwner,
+  type StuckReason,
+  tooManyCalls,
+} from './failures.ts';
+import { Jobs, type RunParts, type Step } from './jobs.ts';
+import { type Entry, maxCalls, type Written } from './journal/commands.ts';
+import { type Call, OpenCalls } from './open-calls.ts';
+import { Optimism } from './optimism.ts';
+import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
+import { canPark, type ParkingParts, park } from './parking.ts';
+import { Progress } from './progress.ts';
+import { inRun, Tenure } from './tenure.ts';
+import { failIfPoison, isUndoing, type UndoingParts, undo } from './undoing.ts';
+import { WideAbort } from './wide-abort.ts';
+
+export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, Pick<OwnJournalParts, 'sendEnd'> {
+  readonly store: Pick<Store, 'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError' | 'onThrown'>;
+  readonly code: (execution: Execution, input: Value) => unknown;
+  readonly optimistic: boolean;
+  /** The asynchronous context in which the code and the undos start. */
+  readonly context: OwnContext;
+  /** Called when the journal has ended, or continues as new. */
+  readonly onEnded: () => void;
+  readonly onEntry?: ((entry: Entry) => void) | undefined;
+  /** Called when the code has returned or continues as new. If it throws, the run fails. */
+  readonly beforeEnd?: (() => void) | undefined;
+}
+
+export class Execution implements RunControl {
+  readonly id: string;
+  readonly progress = new Progress();
+  readonly children: Children;
+  readonly tenure: Tenure;
+  readonly #parts: ExecutionParts;
+  /** Aborts with the end of the tenure, or earlier when the run starts to be undone. No more steps start then. */
+  readonly #ending = new WideAbort();
+  readonly #calls = new OpenCalls();
+  readonly #journal: OwnJournal;
+  readonly #attempts: Attempts;
+  readonly #isolation: CrashIsolation;
+  readonly #jobs: Jobs;
+  readonly #delivery: Delivery;
+  #leaving: Promise<void> | undefined;
+  /** When set, the code can make no more calls, and its result does not count. */
+  #isClosed = false;
+  /** The entry for the result or error of the code, until it is written. */
+  #end: Written | undefined;
+  readonly #beganAt: number;
+
+  constructor(parts: ExecutionParts) {
+    this.id = parts.id;
+    this.#parts = parts;
+    const { store, turns } = parts;
+    const calls = this.#calls;
+    const optimism = parts.optimistic
+      ? new Optimism({
+          calls,
+          now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
+          deliver: (outcome) => this.#delivery.anticipate(outcome),
+        })
+      : undefined;
+    this.tenure = new Tenure(parts, parts.sendEnd !== undefined, optimism);
+    this.#beganAt = parts.store.clock.now();
+    const { over } = this.tenure;
+    const journal = new OwnJournal({
+      store: parts.store,
+      id: parts.id,
+      token: parts.token,
+      over,
+      onEntry: (entry, index) => this.#onEntry(entry, index),
+      onNews: () => void this.#delivery.proceed(),
+      sendEnd: parts.sendEnd,
+      isUndoing: () => this.#ending.aborted,
+      onNoRoom: (entry, error) => {
+        const { call = -1, name: was = '' } = 'call' in entry ? entry : {};
+        this.#refuse({ call: call + 1, was, cause: causeIn(error) });
+      },
+      onLost: (error) => this.stop(error),
+    });
+    const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.store, journal)];
+    const { progress } = this;
+    const refuse = (why: StuckReason): void => this.#refuse(why);
+    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, progress, over, refuse });
+    this.#delivery = new Delivery({
+      clock: store.clock,
+      turns,
+      journal,
+      calls,
+      progress,
+      crashes: isolation.crashes,
+      over,
+      ending: this.#ending,
+      refuse,
+      undo: (entry, value) => void parts.context.run(undo, undefined, this.#inner, entry, value),
+      onRest: (isAtEnd) => this.#onRest(isAtEnd),
+    });
+    this.children = new Children(parts, () => over.share());
+    [this.#journal, this.#attempts, this.#isolation] = [journal, attempts, isolation];
+  }
+
+  get now(): number {
+    return this.#delivery.now;
+  }
+
+  get delivered(): number {
+    return this.#delivery.count;
+  }
+
+  get token(): number {
+    return this.#parts.token;
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.share();
+  }
+
+  /** Steps wait for a slot, and none is running. So the run can move at no cost. */
+  get isQueued(): boolean {
+    return this.#attempts.isQueued;
+  }
+
+  get currentStep(): object | undefined {
+    return this.#attempts.current;
+  }
+
+  get isOver(): boolean {
+    return this.tenure.over.aborted;
+  }
+
+  /** False if it is over, or can be parked. */
+  get isWorking(): boolean {
+    return !this.isOver && (this.#delivery.isBusy || this.#isClosed || this.#ending.aborted || !canPark(this.#inner));
+  }
+
+  park(): Promise<void> {
+    return park(this.#inner);
+  }
+
+  get #inner(): ParkingParts & UndoingParts {
+    const { tenure, children, delivered } = this;
+    const [journal, attempts, jobs, calls] = [this.#journal, this.#attempts, this.#jobs, this.#calls];
+    return { tenure, children, delivered, journal, attempts, jobs, calls };
+  }
+
+  /** Stands in for the code of a durable method that the agent no longer has. */
+  lacksCode(method: string): Promise<never> {
+    this.#refuse({ call: 0, was: method });
+    return new Promise(() => undefined);
+  }
+
+  /** Reads the journal, unless `entries` are all of it, and runs the code. */
+  async start(entries: readonly Entry[] | undefined): Promise<void> {
+    const [journal, isolation, over] = [this.#journal, this.#isolation, this.tenure.over];
+    if (entries !== undefined) journal.learn(0, entries);
+    else await journal.read(1);
+    // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
+    this.#jobs.writeLeftovers();
+    await journal.written();
+    if (await failIfPoison(this.#inner, isolation, this.#ending.aborted)) return;
+    await isolation.begin(over);
+    this.tenure.optimism?.begin(isolation.crashes.losses > 0);
+    const [first] = journal.entries;
+    const input = first && (await journal.valueAt(0));
+    if (first === undefined || over.aborted) return;
+    this.#delivery.begin(first);
+    void this.#parts.context.run(this.#run, this, input);
+    void this.#delivery.proceed();
+  }
+
+  /** Reads new entries until the local journal has `length` entries. */
+  readUpTo(length: number): void {
+    void this.#journal.read(length);
+  }
+
+  /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
+  async drain(): Promise<void> {
+    await this.#attempts.drain();
+    await this.#journal.written();
+  }
+
+  /** Drains, and gives the run back to the validators. */
+  async handOver(to?: NodeId): Promise<void> {
+    await this.drain();
+    await this.#leave(to);
+  }
+
+  async abandon(): Promise<void> {
+    this.#attempts.stop(notOwner());
+    await this.#journal.written();
+    if (this.#leaving === undefined) void this.write({ kind: 'began', name: lossNote });
+    await this.#leave();
+  }
+
+  async #leave(to?: NodeId): Promise<void> {
+    this.#leaving ??= this.write({ kind: 'left', ...(to !== undefined && { to }) });
+    await this.#leaving;
+    this.stop(notOwner());
+  }
+
+  waitFor(reaction: Promise<void>): void {
+    this.#delivery.waitFor(reaction);
+  }
+
+  /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
+  stop(reason: unknown): void {
+    this.tenure.over.abort(reason);
+    this.#journal.close();
+    this.#attempts.stop(reason);
+    this.#endSteps(reason);
+    this.#isolation.end();
+    this.#delivery.stop();
+  }
+
+  #endSteps(reason: unknown): void {
+    this.#ending.abort(reason);
+    this.#attempts.halt(reason);
+    this.#calls.cancelTimers();
+    this.tenure.optimism?.end();
+  }
+
+  /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
+  register(name: string, call: Call): void {
+    this.assertOutsideOfSteps(name);
+    const number = this.#calls.made;
+    const written = this.#calls.ahead.get(number);
+    if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
+    if (number >= maxCalls) throw tooManyCalls(this.id);
+    if (written !== undefined && written.name !== name) {
+      this.#refuse({ call: number + 1, was: written.name, is: name });
+      return;
+    }
+    this.#calls.add(call);
+    if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
+    if (written?.isSettled) void this.#delivery.proceed();
+    else if (!this.#ending.aborted || call.isChild) call.begin(number);
+  }
+
+  /** A replay skips the step, and would number the later calls differently. */
+  assertOutsideOfSteps(name: string): void {
+    if (this.currentStep !== undefined) throw calledInStep(this.id, name);
+  }
+
+  keyOf(number: number, name: string): string {
+    return this.#jobs.keyOf(number, name);
+  }
+
+  perform(number: number, step: Step): void {
+    if (!step.isChild) this.#calls.freshSteps.push(step.name);
+    this.#jobs.perform(number, step, this.#ending);
+  }
+
+  sleep(number: number, ms: number): void {
+    this.#jobs.noteSleep(number, ms);
+    this.at(number, this.#delivery.resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+  }
+
+  /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
+  at(number: number, time: number, outcome: Written): void {
+    if (this.#ending.aborted || !this.#calls.has(number)) return;
+    const waitMs = Math.max(0, time - this.#parts.agreedNow());
+    const timer = this.#parts.store.clock.after(waitMs, () => void this.write(outcome));
+    this.#calls.setTimer(number, timer, time);
+  }
+
+  /** Resolves when this entry and all earlier ones are in the journal. */
+  write(entry: Written): Promise<void> {
+    this.tenure.hasSentEnd ||= entry.kind === 'ended';
+    return this.#journal.write(entry);
+  }
+
+  warn(error: QuorateError): void {
+    this.#parts.store.onError(error, `workflow run '${this.id}'`);
+  }
+
+  /** Takes no more calls, and ends the run with the entry that `last` resolves with. Only the first call counts. */
+  async close(last: () => Written | Promise<Written>): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    try {
+      const end = await last();
+      this.#parts.beforeEnd?.();
+      // In a simulation, a loop that takes no time would keep the clock from ever moving.
+      const { clock } = this.#parts.store;
+      if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
+      this.#end = end;
+    } catch (error) {
+      if (!this.isOver) this.#parts.store.onThrown?.(error, `Run '${this.id}'`);
+      this.#end = { kind: 'failing', value: encodeFailure(error) };
+    }
+    void this.#delivery.proceed();
+  }
+
+  async #run(input: Uint8Array | undefined): Promise<void> {
+    const running = inRun.run({ tenure: this.tenure }, async () => this.#parts.code(this, decoded(input)));
+    await whenSettled(running);
+    await this.close(async () => {
+      const value = encodeLarge('The result of a workflow', await running);
+      if (this.#calls.freshSteps.length > 0) this.warn(notAwaited(this.id, this.#calls.freshSteps));
+      return { kind: 'ended', name: 'done', value };
+    });
+  }
+
+  #onRest(isAtEnd: boolean): void {
+    if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
+    if (this.#end === undefined || this.#delivery.isFrozen || this.isOver) return;
+    if (!isAtEnd) this.#delivery.refuseNext();
+    else if (!this.#ending.aborted) {
+      void this.write(this.#end);
+      this.#end = undefined;
+    }
+  }
+
+  async #noteIfWaiting(): Promise<void> {
+    // A rejection that nobody handles ends the process only after this tick.
+    await pause(this.#parts.store.clock, 0);
+    const [attempts, isolation] = [this.#attempts, this.#isolation];
+    if (this.#delivery.isBusy) return;
+    if (this.#ending.aborted) {
+      if (this.#delivery.isFrozen && attempts.isWithChildren) isolation.onChild();
+    } else if (this.#calls.size > 0) {
+      // Without an open call, the code is still at work, even if it awaits something.
+      if (attempts.isResting) isolation.onIdle();
+      else if (!attempts.hasSlot) isolation.onQueued();
+    }
+  }
+
+  /** Marks the run as stuck until it is resumed. */
+  #refuse(why: StuckReason): void {
+    if (this.#delivery.isFrozen) return;
+    this.#delivery.isFrozen = true;
+    // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
+    if (this.#ending.aborted) void this.#delivery.proceed();
+    else {
+      const holds = why.cause?.what === 'storage' && { holds: true as const };
+      const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
+      void this.write(refusal).then(() => this.stop(new Error('This run is stuck.')));
+    }
+  }
+
+  /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
+  #onEntry(entry: Entry, index: number): void {
+    const { kind } = entry;
+    this.#parts.onEntry?.(entry);
+    this.progress.onEntry(entry, index);
+    this.#isolation.onEntry(entry);
+    this.#jobs.onEntry(entry);
+    this.#calls.onEntry(entry);
+    this.tenure.optimism?.onEntry(entry);
+    if (kind === 'pause') this.#attempts.hold();
+    else if (kind === 'resume') this.#attempts.resume();
+    else if (isUndoing(entry)) {
+      this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
+      if (kind === 'cancel') this.#attempts.resume();
+    } else if (kind === 'ended' || kind === 'continued') {
+      if (kind === 'ended') this.tenure.onEnded(entry);
+      this.stop(hasEnded);
+      this.#parts.onEnded();
+    }
+  }
+}
+
+/** One error for all runs, because creating its stack would take a good part of a short run's time. */
+const hasEnded = new Error('This run has ended here.');

@@ -1,0 +1,160 @@
+/** Failures of a run: their form in the journal, and the errors that report them. */
+import { decodeLarge } from '../../base/encoding/codec.ts';
+import { encodePayload } from '../../base/encoding/payload.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import {
+  describeThrown,
+  explainThrown,
+  maxThrownBytes,
+  reviveThrown,
+  type Thrown,
+  thrownIn,
+} from '../../base/thrown.ts';
+import type { Value } from '../../base/value.ts';
+import { maxNameLength } from '../../protocols/store/declare.ts';
+import { otherVersion } from '../../protocols/store/store.ts';
+import type { Approval } from './calls.ts';
+import type { SuspectStep } from './crash-count.ts';
+import { maxCalls, maxUnread } from './journal/commands.ts';
+
+/** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
+export const failureIn = (value: Uint8Array | undefined): Thrown => thrownIn(decoded(value));
+
+export function decoded(bytes: Uint8Array | undefined): Value {
+  if (bytes === undefined) return undefined;
+  const result = decodeLarge(bytes);
+  if (result.ok) return result.value;
+  throw otherVersion();
+}
+
+export const encodeFailure = (thrown: unknown): Uint8Array => encodePayload(describeThrown(thrown), maxThrownBytes);
+
+/** The reason why a run is stuck. `call` counts from 1, and is 0 for the run's own code or result. */
+export interface StuckReason {
+  readonly call: number;
+  /** The name of this call in the journal. */
+  readonly was: string;
+  /** Its name in the code. */
+  readonly is?: string | undefined;
+  /** How many processes in a row exited while running this call. Only in stored journals. */
+  readonly losses?: number;
+  /** Why the validators did not store the outcome. */
+  readonly cause?: Cause;
+}
+
+interface Cause {
+  /** The limit that was reached. A stored journal may lack it. */
+  readonly what: string | undefined;
+  readonly message: string;
+}
+
+/** Returns whether the validators have no room for something. */
+export const isUnstorable = (error: unknown): error is QuorateError =>
+  isQuorateError(error, 'LIMIT_EXCEEDED') && error.data['what'] === 'storage';
+
+export const causeIn = (error: QuorateError): Cause => ({
+  what: error.data['what'] as string | undefined,
+  message: describeThrown(error).message,
+});
+
+export const notOwner = (): QuorateError =>
+  new QuorateError(
+    'STALE_TOKEN',
+    'This node no longer owns the run. Stop working on it; another node will continue it.',
+  );
+
+export const lostTooMany = (losses: number): Error =>
+  new Error(`${losses} processes in a row have ended while they worked on it.`);
+
+export function endsItsProcesses(id: string, losses: number, step: SuspectStep | undefined): QuorateError {
+  const [call, was] = step === undefined ? [0, ''] : [step.call + 1, step.name];
+  const place = step === undefined ? 'its own code, outside of any step' : `its step ${call}, '${was}'`;
+  const text = `${losses} processes in a row exited, ran out of memory or stopped answering while they worked on ${place}. Find the cause in their logs, fix it, and start the run again with 'rerun'.`;
+  return new QuorateError('WORKFLOW_FAILED', text, { id, reason: 'crashes', losses, call, was });
+}
+
+export const codeHasChanged = (): Error => new Error('The code has changed: it no longer reaches this step.');
+
+export const tooLate = (afterMs: number): QuorateError =>
+  new QuorateError('TIMED_OUT', `The step timed out after ${duration(afterMs)}.`, { afterMs });
+
+export const calledInStep = (id: string, name: string): QuorateError =>
+  new QuorateError('INVALID_ARGUMENT', `'${name}' was called inside of a step. Call it before or after the step.`, {
+    id,
+    name,
+    reason: 'called-in-step',
+  });
+
+export const tooManyCalls = (id: string): QuorateError =>
+  new QuorateError(
+    'LIMIT_EXCEEDED',
+    `Run '${id}' has ${maxCalls} steps already. Go on with flow.continueAsNew, or put parts of the work into workflows of their own, with flow.child.`,
+    { id, limit: maxCalls },
+  );
+
+export function stepFailed(id: string, step: string, failure: Thrown): QuorateError {
+  const { name, message, code } = failure;
+  const text = `Step '${step}' of run '${id}' failed: ${explainThrown(failure)}`;
+  const data = { id, step, name, message, ...(code !== undefined && { code }) };
+  return new QuorateError('HANDLER_FAILED', text, data, { cause: reviveThrown(failure) });
+}
+
+export const waitedTooLong = (id: string, name: string, afterMs: number): QuorateError =>
+  new QuorateError('TIMED_OUT', `Run '${id}' has waited ${duration(afterMs)} for the ${name}.`, { id, name, afterMs });
+
+/** The code of the error with which Node.js ends its own waits. */
+export const abortCode = 'ABORT_ERR';
+
+export const encodeAbort = ({ reason: cause }: AbortSignal): Uint8Array =>
+  encodeFailure(Object.assign(new Error('The wait was aborted.', { cause }), { name: 'AbortError', code: abortCode }));
+
+export const replaysForever = (id: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' called flow.replay although no step has run since its last replay, so it would never end. Call it only after a step that ran in this process.`,
+    { id },
+  );
+
+export const withdrawn = (id: string, name: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `The wait of run '${id}' for the ${name} was withdrawn, because it lost a race. Begin a new wait instead of using this one again.`,
+    { id, name, reason: 'withdrawn' },
+  );
+
+export const waitsOverlap = (id: string, name: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' waits for the ${name} again while an earlier wait is open, which will take the next signal. If the earlier one has lost a Promise.race, use flow.race.`,
+    { id, name },
+  );
+
+export const tooManyUnread = (id: string): QuorateError =>
+  new QuorateError(
+    'LIMIT_EXCEEDED',
+    `Run '${id}' cannot continue as new: more than ${maxUnread} of its waits have received a signal that the code has not read. Await them first.`,
+    { id, limit: maxUnread },
+  );
+
+export const notAwaited = (id: string, names: readonly string[]): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' returned without waiting for ${names.length} of its steps, such as '${names[0]}'. They are aborted. Await each step; for a list, use flow.map instead of forEach.`,
+    { id, steps: names.slice(0, 10) },
+  );
+
+export function notApproved(id: string, name: string, { by, note }: Approval): QuorateError {
+  const text = `'${name}' was not approved${by === undefined ? '' : ` by ${by}`}${note === undefined ? '' : `: ${note}`}`;
+  return new QuorateError('NOT_PERMITTED', `${text}.`, { id, name, reason: 'not-approved', by, note });
+}
+
+export function waitsForItself(id: string, child: string): QuorateError {
+  const text = `Run '${id}' would wait for itself through its child '${child}'. Pass another id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { id, child });
+}
+
+export function childIdTooLong(): QuorateError {
+  const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
+}

@@ -1,0 +1,215 @@
+/** Performs the steps, child runs and undos of one run, and writes what comes of them. */
+
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import type { Value } from '../../base/value.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { type Attempts, abandoned, type Job, type Tried, type Tries } from './attempts.ts';
+import type { StepContext } from './calls.ts';
+import type { CrashIsolation } from './crash-isolation.ts';
+import {
+  causeIn,
+  codeHasChanged,
+  decoded,
+  encodeFailure,
+  isUnstorable,
+  lostTooMany,
+  type StuckReason,
+} from './failures.ts';
+import type { Entry, Written } from './journal/commands.ts';
+import type { Optimism, Outcome } from './optimism.ts';
+import type { OwnJournal } from './own-journal.ts';
+import type { Progress } from './progress.ts';
+import { noteAfterMs, type SlowSteps } from './slow-steps.ts';
+import type { Outcomes } from './unwritten-outcomes.ts';
+import type { WideAbort } from './wide-abort.ts';
+
+export interface Step {
+  readonly name: string;
+  readonly options: Tries;
+  readonly isChild: boolean;
+  readonly run: (context: StepContext) => unknown;
+  /** For people: what the step works on, and the id of a child. */
+  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
+}
+
+export interface Undo extends Pick<Step, 'options' | 'isChild'> {
+  readonly run: (result: Value, context: StepContext) => unknown;
+}
+
+/** The value of a `began` note. */
+export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
+
+export interface RunParts {
+  readonly store: Pick<Store, 'clock'>;
+  readonly id: string;
+  /** Set if an earlier run may have had this id. */
+  readonly mark: number | undefined;
+  readonly slowSteps: SlowSteps;
+  /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
+  readonly outcomesOf: (startedAt: number) => Outcomes;
+}
+
+interface JobsParts {
+  readonly journal: OwnJournal;
+  readonly attempts: Attempts;
+  readonly progress: Progress;
+  readonly isolation: CrashIsolation;
+  readonly optimism: Optimism | undefined;
+  readonly over: WideAbort;
+  readonly refuse: (why: StuckReason) => void;
+}
+
+export class Jobs {
+  readonly undos = new Map<number, Undo>();
+  readonly #run: RunParts;
+  readonly #parts: JobsParts;
+  readonly #undone = new Set<number>();
+  /** Replaced by `outcomesOf` when the first entry is read. */
+  #outcomes: Outcomes = new Map<string, Written>();
+
+  constructor(run: RunParts, parts: JobsParts) {
+    this.#run = run;
+    this.#parts = parts;
+  }
+
+  onEntry({ kind, at, call = -1 }: Entry): void {
+    if (kind === 'started') this.#outcomes = this.#run.outcomesOf(at);
+    else if (kind === 'ended' || kind === 'continued') {
+      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(outcomeKeyOf(outcome));
+    } else if (kind === 'done' || kind === 'failed') this.#outcomes.delete(outcomeKeyOf({ kind, call }));
+    else if (kind === 'undone' || kind === 'notUndone') {
+      this.#outcomes.delete(outcomeKeyOf({ kind, call }));
+      this.#undone.add(call);
+    }
+  }
+
+  /** Writes the outcomes that are left from an earlier ownership. */
+  writeLeftovers(): void {
+    for (const outcome of this.#outcomes.values()) void this.#parts.journal.write(outcome);
+  }
+
+  /** Returns a key that no other work has: not a later run with this id, nor a step of changed code in this place. */
+  keyOf(call: number, name: string): string {
+    const { id, mark } = this.#run;
+    const predecessors = this.#parts.progress.predecessorsOf(call, name);
+    return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${predecessors === 0 ? '' : `~${predecessors}`}`;
+  }
+
+  /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
+  perform(call: number, step: Step, ending: WideAbort): void {
+    const { attempts, optimism, refuse } = this.#parts;
+    const { name, isChild } = step;
+    const key = step.options.key ?? this.keyOf(call, name);
+    // Only the journal leads a later owner to a child or an undo.
+    const isFirm = isChild || this.undos.has(call);
+    const begin = () => this.#try(call, step, key, false, ending);
+    const storing = isFirm ? optimism?.stored : undefined;
+    const trying = storing?.then((isStored) => (isStored ? begin() : Promise.reject(abandoned))) ?? begin();
+    const performing = trying.then(({ kind, value, tries, error, tookMs, note }) => {
+      note?.(); // In this tick, so that it shares a command with the outcome.
+      // A child that cannot start for lack of room has not failed.
+      if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
+      else this.#endStep({ kind, value, tries, call, name, tookMs }, isFirm);
+    });
+    // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
+    void attempts.track(performing, isChild);
+  }
+
+  async #try(
+    call: number,
+    { name, options, isChild, run, shown }: Step,
+    key: string,
+    isUndo: boolean,
+    unwanted: WideAbort,
+  ): Promise<Tried & { readonly tookMs: number; readonly note: (() => void) | undefined }> {
+    const { attempts, progress, isolation } = this.#parts;
+    const { slowSteps } = this.#run;
+    const { clock } = this.#run.store;
+    let since: number | undefined;
+    const elapsedMs = (): number => Math.round(clock.now() - (since ?? 0));
+    const note = (): void => {
+      if (!unwanted.aborted) this.#note(call, name, { ...shown, agoMs: elapsedMs() });
+    };
+    const onBegin: Job['onBegin'] = () => {
+      if (since === undefined && !isUndo) slowSteps.watch(note);
+      since ??= clock.now();
+      if (isChild && isUndo) isolation.onChild();
+      return isChild ? undefined : isolation.onAttempt(call, name, isUndo);
+    };
+    const earlier = progress.failuresOf(call, name);
+    try {
+      const job = { options, call, key, name, run, isChild, isUndo, earlier, onBegin };
+      const { kind, value, tries, error } = await attempts.try(job, unwanted);
+      const isDue = shown !== undefined && slowSteps.forget(note);
+      const tookMs = elapsedMs();
+      return { kind, value, tries, error, tookMs, note: isDue ? note : undefined };
+    } finally {
+      slowSteps.forget(note);
+    }
+  }
+
+  noteSleep(call: number, ms: number): void {
+    if (ms >= noteAfterMs) this.#note(call, 'sleep', { agoMs: 0 });
+  }
+
+  #note(call: number, name: string, shown: Shown): void {
+    const { journal, progress } = this.#parts;
+    if (progress.isShown(call, name)) return;
+    void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown) });
+  }
+
+  #endStep(outcome: Outcome, isFirm: boolean): void {
+    const { journal, optimism } = this.#parts;
+    // An outcome that builds on unstored results must not outlive them: another owner may store different ones.
+    if (optimism?.stored === undefined) this.#outcomes.set(outcomeKeyOf(outcome), outcome);
+    void journal.write(optimism === undefined || isFirm ? outcome : optimism.offer(outcome));
+  }
+
+  #writeOutcome(outcome: Written): Promise<void> {
+    this.#outcomes.set(outcomeKeyOf(outcome), outcome);
+    return this.#parts.journal.write(outcome);
+  }
+
+  /**
+   * Undoes the steps that are done, the latest first. The code has made `made` calls. `unreached` says why it has not
+   * made the others. Resolves with false if another node must go on with it.
+   */
+  async undoAll(made: number, unreached: Error = codeHasChanged()): Promise<boolean> {
+    const { attempts, journal } = this.#parts;
+    await attempts.idle();
+    await journal.written();
+    const { entries } = journal;
+    const waits = new Set(entries.filter((entry) => entry.kind === 'waits').map(({ call }) => call));
+    // The results that found no room are the latest.
+    const unstored = [...this.#outcomes.values()].flatMap((one) => (one.kind === 'done' ? [one] : []));
+    const stored = entries.length;
+    for (let index = stored + unstored.length - 1; index >= 0; index--) {
+      const held = unstored[index - stored];
+      const { kind, call = -1, name = '' } = held ?? (entries[index] as Entry);
+      if (kind !== 'done' || this.#undone.has(call)) continue;
+      if (call >= made && !waits.has(call)) {
+        await journal.write({ kind: 'notUndone', call, name, value: encodeFailure(unreached) });
+      }
+      const undo = this.undos.get(call);
+      if (undo === undefined) continue;
+      const undoing = this.#undo(call, name, undo, held === undefined ? await journal.valueAt(index) : held.value);
+      if (!(await attempts.track(undoing, undo.isChild))) return false;
+    }
+    return true;
+  }
+
+  async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {
+    const { isolation, over } = this.#parts;
+    const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
+    const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
+    const { kind, value, tookMs } =
+      isolation.crashes.isPoison && !undo.isChild
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(isolation.crashes.losses)), tookMs: undefined }
+        : await this.#try(call, { ...undo, name, run }, key, true, over);
+    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, tookMs });
+  }
+}
+
+/** Returns the key in `outcomes`. A step and its undo have separate keys. */
+const outcomeKeyOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
+  `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;

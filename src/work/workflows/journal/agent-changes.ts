@@ -1,0 +1,61 @@
+/** What becomes of the runs of an agent when its record changes hands, or is deleted. */
+import { runsOfAgent } from '../../holds.ts';
+import { droppedUpTo, firstOpenOf, hasLostRecord, tellOwner } from './agent-runs.ts';
+import { type Change, maxRunsAtOnce } from './change.ts';
+import { runTopic } from './commands.ts';
+import { end, type Loss, lose } from './owners.ts';
+import { forget } from './retention.ts';
+import { payerOf, type Run } from './run.ts';
+import { dropped, spent } from './tables.ts';
+
+export const droppedPrefix = 'dropped ';
+export const spentPrefix = 'spent ';
+/** How long after its end the call of a deleted agent cannot be repeated. Milliseconds. */
+const spentMs = 3_600_000;
+
+function firstRunOf({ rows, runs }: Change, agent: string): Run | undefined {
+  const first = firstOpenOf(rows, agent);
+  return first === undefined ? undefined : runs.get(first);
+}
+
+export function followRecord(change: Change, agent: string, how: Loss): void {
+  const run = firstRunOf(change, agent);
+  if (run?.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, how);
+  change.agents.add(agent);
+}
+
+/** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
+export function dropRuns(change: Change, agent: string): void {
+  const { rows, runs } = change;
+  const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
+  if (last === undefined) return;
+  const first = firstRunOf(change, agent);
+  rows.put(dropped, [agent], last, payerOf(runs.get(last) as Run));
+  if (first !== undefined) dropRun(change, first);
+  dropSomeRuns(change, agent);
+}
+
+export function dropSomeRuns(change: Change, agent: string): void {
+  const { rows, runs, context, time } = change;
+  const left = rows.range(runsOfAgent, [agent], { from: [agent, droppedUpTo(rows, agent)], reverse: true });
+  const portion = [...left.take(maxRunsAtOnce).map(([[, number]]) => runs.get(number) as Run)];
+  for (const run of portion) dropRun(change, run);
+  if (portion.length < maxRunsAtOnce) rows.delete(dropped, [agent]);
+  else context.schedule({ at: time, key: droppedPrefix + agent, kind: 'timer' }, payerOf(portion[0] as Run));
+}
+
+export function dropRun(change: Change, run: Run): void {
+  if (run.isForgotten) return;
+  const until = (run.ended === undefined ? change.time : run.lastAt) + spentMs;
+  if (run.agent !== undefined && until > change.time) {
+    change.rows.put(spent, [run.id], true, payerOf(run));
+    change.context.schedule({ at: until, key: spentPrefix + run.id, kind: 'retention' }, payerOf(run));
+  }
+  if (run.ended === undefined) {
+    tellOwner(change, run);
+    Object.assign(run, { undoing: 'cancelled', undoneBy: run.starter, ended: 'cancelled', copying: undefined });
+    end(change, run);
+    change.context.emit(runTopic(run.id), true);
+  }
+  forget(change, run);
+}

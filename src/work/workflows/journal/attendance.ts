@@ -1,0 +1,113 @@
+/**
+ * The leases of the nodes that execute runs. A node that comes takes the runs that waited for it, and the runs of one
+ * that goes are reassigned. Both happen in portions. Until its turn comes, a run keeps its former owner and token.
+ */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
+import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { type Change, maxRunsAtOnce } from './change.ts';
+import type { JournalCommand, Serves } from './commands.ts';
+import { levelOfWorker } from './large-runs.ts';
+import { assign, type Loss, lose } from './owners.ts';
+import { refused } from './refusals.ts';
+import type { Run } from './run.ts';
+import { offerSlots } from './sharing.ts';
+import { free, owned } from './tables.ts';
+import { asWorker, type Worker } from './workers.ts';
+
+/** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
+type Purpose = 'lease' | 'takes' | Loss;
+
+const timer = (purpose: Purpose, node: NodeId, at: number): RowDeadline => ({
+  at,
+  key: `${purpose} ${node}`,
+  kind: 'timer',
+});
+
+export function onTimer(change: Change, key: string): void {
+  const space = key.indexOf(' ');
+  const [purpose, node] = [key.slice(0, space) as Purpose, key.slice(space + 1) as NodeId];
+  if (purpose === 'lease') dismiss(change, node, 'lost');
+  else if (purpose === 'takes') takeFree(change, node);
+  else reassign(change, node, purpose);
+}
+
+export function attend(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.attend' }): Answer {
+  const { workers, rows, time } = change;
+  const [epoch, turn] = command.session;
+  const before = workers.get(node);
+  const order = before === undefined ? 1 : epoch - before.epoch || turn - before.turn;
+  if (order < 0) return refused('IDENTITY_IN_USE', { reason: 'later-session' });
+  if (order > 0) dismiss(change, node, 'lost');
+  change.runs.save();
+  const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
+  worker.name = command.name;
+  workers.serve(node, command.serves);
+  if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
+  lease(change, worker, time + command.leaseMs);
+  takeFree(change, node);
+  return done(time);
+}
+
+export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
+  return { node, epoch, turn, floor, name: undefined, until: 0, load: 0, latest: 0 };
+}
+
+const lastTokenOf = (rows: RowReader, node: NodeId): number =>
+  rows.first(owned, [node], { reverse: true })?.[0][1] ?? 0;
+
+export function lease({ context }: Change, worker: Worker, until: number): void {
+  if (worker.until > 0) context.unschedule(timer('lease', worker.node, worker.until));
+  worker.until = until;
+  context.schedule(timer('lease', worker.node, until), asWorker(worker.node));
+}
+
+/** Removes a worker, and reassigns its runs. */
+export function dismiss(change: Change, node: NodeId, how: Loss): void {
+  const worker = change.workers.get(node);
+  if (worker === undefined) return;
+  change.context.unschedule(timer('lease', node, worker.until));
+  change.workers.remove(node);
+  reassign(change, node, how);
+}
+
+/** Reassigns a portion of the runs that a node owned in sessions that are over. */
+function reassign(change: Change, node: NodeId, how: Loss): void {
+  const { rows, runs, workers, context, time } = change;
+  const floor = workers.get(node)?.floor ?? Number.POSITIVE_INFINITY;
+  const found: number[] = [];
+  for (const [[, token], number] of rows.range(owned, [node]).take(maxRunsAtOnce)) {
+    if (token <= floor) found.push(number);
+  }
+  const portion = found.sort((a, b) => a - b).map((number) => runs.get(number) as Run);
+  for (const run of portion) lose(change, run, how);
+  for (const run of portion) assign(change, run);
+  if (portion.length === maxRunsAtOnce) context.schedule(timer(how, node, time), asWorker(node));
+}
+
+/** Assigns a portion of the ownerless runs that this node could execute. Each finds an owner, if only this one. */
+function takeFree(change: Change, node: NodeId): void {
+  const { rows, runs, workers, context, time } = change;
+  const worker = workers.get(node);
+  if (worker === undefined) return;
+  const found = new Set<number>();
+  for (const number of freeFor(rows, workers.servedBy(node), levelOfWorker(worker))) {
+    if (found.add(number).size === maxRunsAtOnce) break;
+  }
+  for (const number of [...found].sort((a, b) => a - b)) assign(change, runs.get(number) as Run);
+  if (found.size === maxRunsAtOnce) context.schedule(timer('takes', node, time), asWorker(node));
+}
+
+function* freeFor(rows: RowReader, serves: Serves, highest: number): Generator<number, void> {
+  for (const [workflow, since, latest] of serves) {
+    if (since > latest || rows.first(free, [workflow]) === undefined) continue;
+    for (let level = 0; level <= highest; level++) {
+      for (const [key] of rows.range(free, [workflow, level, 0])) yield key[3];
+      for (const [[, , version, number]] of rows.range(free, [workflow, level], { from: [workflow, level, since] })) {
+        if (version > latest) break;
+        yield number;
+      }
+    }
+  }
+}

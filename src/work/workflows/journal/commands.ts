@@ -1,0 +1,387 @@
+/** Commands, queries and replies of the workflow journal. */
+
+import * as v from 'valibot';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
+import {
+  bytes,
+  integer,
+  maxNameLength,
+  maxValueBytes,
+  name,
+  node,
+  row,
+  trace,
+  whole,
+} from '../../../protocols/store/declare.ts';
+
+/**
+ * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
+ * @limit Workflows
+ */
+export const maxCalls = 1_000_000;
+/**
+ * Workflows that one process defines, counting each version. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Workflows
+ */
+export const maxServed = 100;
+/** Maximum length of a node's name, in characters. */
+export const maxNodeName = 80;
+/** Kept short, because an unresponsive node keeps its runs for this long. */
+const maxLeaseMs = 60_000;
+/** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
+export const maxBatchBytes = 40 * 1024;
+/** Each entry may take several rows. No release sends more than 40 at once. */
+const maxBatchEntries = 128;
+/** A head lists this many waits. */
+export const maxWaitsShown = 16;
+/** The most events that a run can pass on unread when it continues as new. */
+export const maxUnread = 128;
+/** The most children that a parked run can wait for. */
+export const maxAwaited = 32;
+/** The retention that never ends. */
+export const forEver = Number.MAX_SAFE_INTEGER;
+
+/** The name of a call. It has room for a prefix, as in `event <name>` and `approval <name>`. */
+const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
+const value = v.optional(bytes(maxValueBytes));
+const call = whole(0, maxCalls - 1);
+const none = v.optional(v.undefined());
+const tookMs = v.optional(whole());
+const flag = v.optional(v.literal(true));
+
+/** Entries that only the owner of a run may write. */
+const written = v.variant('kind', [
+  v.strictObject({
+    kind: v.picklist(['done', 'failed']),
+    call,
+    name: label,
+    value,
+    tries: v.optional(whole(1)),
+    tookMs,
+    /** The time of the entry, if the code has received the outcome already. */
+    at: v.optional(whole(1, 2 ** 48)),
+  }),
+  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
+  /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
+  v.strictObject({ kind: v.literal('waits'), call, name: label, value, timeoutMs: v.optional(whole(0, 2 ** 48)) }),
+  v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
+  // Notes: see `isNote`.
+  v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
+  v.strictObject({ kind: v.literal('retrying'), call, name: label, tries: whole(), value }),
+  v.strictObject({ kind: v.literal('idle'), value: none }),
+  /** The owner hands the run over: to the node `to` if that serves it, and else preferably to any other. */
+  v.strictObject({
+    kind: v.literal('left'),
+    to: v.optional(node),
+    value: none,
+    /** With a journal of this `length`, the run of an agent only waits: for signals, this agreed time and these runs. */
+    parks: v.optional(
+      v.strictObject({ length: whole(), until: whole(), children: v.pipe(v.array(name), v.maxLength(maxAwaited)) }),
+    ),
+  }),
+  /**
+   * The id goes on as a fresh run with this input. That gets the events in the `done` entries at the indexes `unread`,
+   * and then the buffered ones.
+   */
+  v.strictObject({
+    kind: v.literal('continued'),
+    value: bytes(maxValueBytes),
+    unread: v.pipe(v.array(whole()), v.maxLength(maxUnread)),
+  }),
+  /** The workflow threw an error. Its completed steps are now undone. */
+  v.strictObject({ kind: v.literal('failing'), value }),
+  /**
+   * The owner releases the run because it cannot continue it. With `holds`, it has results that found no room, so it
+   * should get the run back.
+   */
+  v.strictObject({ kind: v.literal('refused'), value, holds: v.optional(v.literal(true)) }),
+]);
+export type Written = v.InferOutput<typeof written>;
+/** The entries with which a run is undone, released or ended. There is always room for them. */
+const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'left', 'ended']);
+
+/** A note tells the next owner what this one was doing. It changes nothing else. */
+export const isNote = ({ kind }: { readonly kind: string }): boolean =>
+  kind === 'began' || kind === 'retrying' || kind === 'idle';
+
+/** Returns whether an entry is stored even if the storage is full. */
+export const alwaysFits = (entry: Written): boolean =>
+  lastKinds.has(entry.kind) || (isNote(entry) && entry.value === undefined);
+
+const controls = ['signal', 'approve', 'cancel', 'pause', 'resume', 'undo'] as const;
+export type Control = (typeof controls)[number];
+
+/** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
+const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
+
+const appendCommand = v.strictObject({
+  kind: v.literal('journal.append'),
+  id: name,
+  token: whole(1),
+  entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
+  /** It comes with a save of the run's agent, so it is refused if the run is being undone. */
+  commits: flag,
+});
+
+/** The most frequent come first, because they are tried in order. */
+export const journalCommands = v.variant('kind', [
+  appendCommand,
+  v.strictObject({
+    kind: v.literal('journal.start'),
+    id: name,
+    workflow: name,
+    input: bytes(maxValueBytes),
+    /** For a child run: the id of the parent run, and the token of the parent's owner. */
+    parent: v.optional(v.strictTuple([name, whole(1)])),
+    trace: v.optional(trace),
+    subject: v.optional(name),
+    /** The library made the id up, so it will not be used again. */
+    generated: flag,
+    /** The parent may undo this child after it has ended. */
+    undoable: flag,
+    /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
+    claim: flag,
+    /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
+    agent: v.optional(v.strictTuple([name, whole(1), whole(1)])),
+  }),
+  /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
+  v.strictObject({
+    kind: v.literal('journal.rerun'),
+    id: name,
+    as: name,
+    reused: whole(0, maxCalls),
+    version: v.optional(whole(1)),
+    generated: flag,
+    /** The new run takes the place of the original, which has failed. `as` is then `id`. */
+    resumes: flag,
+  }),
+  /** Announces the workflows that this node serves. It must repeat that within `leaseMs`, or its runs move on. */
+  v.strictObject({
+    kind: v.literal('journal.attend'),
+    /** A higher session number releases the runs that the node owned in earlier sessions. */
+    session: v.strictTuple([whole(), whole()]),
+    leaseMs: whole(100, maxLeaseMs),
+    serves: v.pipe(v.array(served), v.maxLength(maxServed)),
+    /** The node's display name. It is recorded because another process may later use the same node id. */
+    name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
+    /** For each item of `serves`, the number of slots that the node has to spare. */
+    spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
+  }),
+  /** This node has `queued` runs that wait for one of its `slots`. The answer says who takes how many. */
+  v.strictObject({
+    kind: v.literal('journal.share'),
+    workflow: name,
+    version: whole(1),
+    queued: whole(1, 2 ** 24),
+    slots: whole(1),
+  }),
+  v.strictObject({ kind: v.literal('journal.leave') }),
+  v.strictObject({
+    kind: v.literal('journal.tell'),
+    id: name,
+    what: v.picklist(controls),
+    name: v.optional(name),
+    value,
+  }),
+  v.strictObject({ kind: v.literal('journal.delete'), id: name }),
+  /** The record of this agent has changed hands. `how` is what has become of its former holder. */
+  v.strictObject({ kind: v.literal('journal.follow'), agent: name, how: v.picklist(['lost', 'left']) }),
+  /** Deletes all runs of an agent. */
+  v.strictObject({ kind: v.literal('journal.drop'), agent: name }),
+]);
+
+export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
+
+const reading = {
+  id: name,
+  after: v.optional(whole()),
+  /** Skips all entries but that many. */
+  last: v.optional(whole(1)),
+  /** Shows notes, durations, and the results of a run that has ended. Without it, a note looks like a wait of no call. */
+  details: flag,
+  /** Refuses the query if the id has gone to a new run since this token was granted. */
+  token: v.optional(whole(1)),
+};
+
+export const journalQueries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag }),
+  v.strictObject({ kind: v.literal('journal.read'), ...reading }),
+  /** Like `journal.read`, but gives only the size of all but the shortest values. */
+  v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
+  /** The question of the wait with this id, if the run still has it. */
+  v.strictObject({ kind: v.literal('journal.question'), id: name, wait: name }),
+  /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
+  v.strictObject({
+    kind: v.literal('journal.owned'),
+    node,
+    after: v.optional(whole()),
+    known: v.optional(whole()),
+    /** Lists the runs of its agents, and not those of its workflows. */
+    agent: flag,
+  }),
+  v.strictObject({
+    kind: v.literal('journal.list'),
+    workflow: v.optional(name),
+    agent: v.optional(name),
+    subject: v.optional(name),
+    open: v.optional(v.boolean()),
+    state: v.optional(v.picklist(states)),
+    after: v.optional(whole()),
+    details: flag,
+  }),
+  v.strictObject({ kind: v.literal('journal.defined') }),
+  v.strictObject({ kind: v.literal('journal.agent'), id: name }),
+  v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
+]);
+
+export type JournalCommand = v.InferOutput<typeof journalCommands>;
+export type JournalQuery = v.InferOutput<typeof journalQueries>;
+export type Serves = Extract<JournalCommand, { kind: 'journal.attend' }>['serves'];
+
+const kinds = [
+  'started',
+  'taken',
+  'lost',
+  'left',
+  'done',
+  'failed',
+  'waits',
+  'cancel',
+  'pause',
+  'resume',
+  'failing',
+  'undone',
+  'notUndone',
+  'refused',
+  'ended',
+  'began',
+  'retrying',
+  'idle',
+  'continued',
+] as const;
+export type EntryKind = (typeof kinds)[number];
+
+/** One entry of a journal. */
+export interface Entry {
+  readonly kind: EntryKind;
+  /** Agreed time. */
+  readonly at: number;
+  /** The writer. For `taken` it is the new owner, and for `lost` and `left` the previous owner. */
+  readonly node: string;
+  /** The name of the call. For `taken`, `lost` and `left` it is the node's name, and for `started` the trace. */
+  readonly name?: string | undefined;
+  readonly call?: number | undefined;
+  /** In an outline, a number stands for a value of that many bytes. */
+  readonly value?: Uint8Array | number | undefined;
+  readonly tries?: number | undefined;
+  /** How long the step or undo took. */
+  readonly tookMs?: number | undefined;
+}
+
+/** An entry with its value, and not with the size of that. A wait may have its timeout. */
+export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined; readonly timeoutMs?: number | undefined };
+
+/** Returns the entry that an owner's write becomes. Naming the fields is much faster than spreading them. */
+export function entryOf(written: Written, time: number, node: string): WholeEntry {
+  const { kind, at = time, name, call, value, tries, tookMs, timeoutMs } = written as Omit<WholeEntry, 'node'>;
+  return { kind, at, node, name, call, value, tries, tookMs, timeoutMs };
+}
+
+/** Returns whether these bytes only refer to a value. */
+export const isLargeValue = (value: Uint8Array | undefined): boolean =>
+  value !== undefined && referenceIn(value) !== undefined;
+
+const entryFields = row({
+  kind: v.picklist(kinds),
+  at: v.number(),
+  node: v.string(),
+  name: v.optional(v.string()),
+  call: v.optional(integer),
+  value: v.optional(v.union([bytes(), integer])),
+  tries: v.optional(integer),
+  tookMs: v.optional(integer),
+});
+/** Only an answer with `details` has the last field. */
+export const entryRow = {
+  ...entryFields,
+  schema: v.pipe(
+    v.custom<readonly unknown[]>(Array.isArray),
+    v.transform((fields): readonly unknown[] => (fields.length === 7 ? [...fields, undefined] : fields)),
+    entryFields.schema,
+  ),
+};
+
+// Replies to clients.
+
+export const runsAgentSchema = v.object({ agent: v.optional(v.string()), holdsUp: v.boolean() });
+
+export const headSchema = v.strictObject({
+  id: v.string(),
+  workflow: v.string(),
+  version: v.optional(integer),
+  state: v.picklist(states),
+  node: v.optional(v.string()),
+  startedAt: v.number(),
+  endedAt: v.optional(v.number()),
+  /** The number of steps and other calls that have ended. */
+  done: integer,
+  /** Each entry is [name, start time, question]. Large questions are left out. */
+  waits: v.array(v.tuple([v.string(), v.number(), v.optional(bytes())])),
+  // The rest comes only with `details`.
+  /** The id of each of `waits`, and the size of its question. */
+  asks: v.optional(v.array(v.strictTuple([v.string(), integer]))),
+  parent: v.optional(v.string()),
+  continued: v.optional(integer),
+  rerunOf: v.optional(v.string()),
+  rerunAs: v.optional(v.string()),
+});
+export type Head = v.InferOutput<typeof headSchema>;
+
+/**
+ * `outcome` is the result of an ended run, or the reason why the run is stuck. For a durable method that is `waiting`,
+ * it is the id of its agent's first open run.
+ */
+export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
+/** `next` is the cursor for the next page. With `details`, `from` is the index of the first entry. */
+export const entriesSchema = v.strictObject({
+  entries: v.array(entryRow.schema),
+  next: v.optional(integer),
+  from: v.optional(integer),
+});
+/** [node, number of runs]. */
+export const sharesSchema = v.array(v.strictTuple([node, integer]));
+/** [oldest version, latest version] of the definitions on live nodes. */
+export const versionsSchema = v.array(v.strictTuple([integer, integer]));
+export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
+export const questionSchema = v.optional(bytes());
+/** The names of the workflows that live nodes define. */
+export const definedSchema = v.array(v.string());
+export const ownedSchema = v.strictObject({
+  /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject]. */
+  runs: v.array(
+    v.tuple([
+      v.string(),
+      v.string(),
+      integer,
+      integer,
+      integer,
+      v.optional(v.array(entryRow.schema)),
+      v.optional(integer),
+      v.optional(v.tuple([v.string(), integer])),
+      v.optional(v.string()),
+    ]),
+  ),
+  next: v.optional(integer),
+});
+export type OwnedPage = v.InferOutput<typeof ownedSchema>;
+/** [version, token, the node's token before it, agreed time, mark], if the sender of a `claim` has got the run. */
+export const claimedSchema = v.optional(v.strictTuple([integer, integer, integer, v.number(), v.optional(integer)]));
+/** [index of the first appended entry, new length of the journal, agreed time]. */
+export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
+
+/** Returns the name under which a node owns the runs of its agents. They do not depend on its lease as a worker. */
+export const asHost = (node: string): string => `${node}/agents`;
+/** Returns the topic that notifies a node of changes to the runs that it owns. */
+export const nodeTopic = (of: string): string => `journal/node/${of}`;
+/** Returns the topic that reports when a run changes its state or owner, or starts to wait. */
+export const runTopic = (id: string): string => `journal/run/${id}`;

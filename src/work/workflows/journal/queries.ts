@@ -1,0 +1,261 @@
+/** The answers to the journal's queries. Each reads a bounded number of rows, and fits into a reply. */
+
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import type { Value } from '../../../base/value.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { runsOfAgent } from '../../holds.ts';
+import { firstOpenOf, isDropped } from './agent-runs.ts';
+import {
+  asHost,
+  type Head,
+  isLargeValue,
+  isNote,
+  type JournalQuery,
+  maxWaitsShown,
+  type WholeEntry,
+} from './commands.ts';
+import { entryAt, isResult, isShort } from './entries.ts';
+import { indexIn, waitIdOf } from './questions.ts';
+import { refused } from './refusals.ts';
+import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './run.ts';
+import {
+  bySubject,
+  byWorkflow,
+  entries,
+  halted,
+  offers,
+  open,
+  owned,
+  part,
+  queued,
+  results,
+  runRows,
+  waits,
+} from './tables.ts';
+import { readWorker } from './workers.ts';
+
+/** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
+const maxPageBytes = 64 * 1024;
+const maxPageEntries = 256;
+const maxPageRuns = 100;
+const maxDepth = 64;
+const maxPageNames = 200;
+/** A page of runs also ends after this many rows, even if it is still empty. */
+const maxPageRows = 1_000;
+/** The most bytes of questions in one head. */
+const maxQuestionBytes = 40 * 1024;
+
+export function answerTo(query: JournalQuery, rows: RowReader): Answer {
+  if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
+  if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
+  if (query.kind === 'journal.defined') return done(definedNames(rows));
+  if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
+  const run = findRun(rows, query.id);
+  if (run === undefined || isDropped(rows, run)) return refused('NOT_FOUND', { id: query.id });
+  if (query.kind === 'journal.agent') return done({ agent: agentOf(run), holdsUp: holdsUpItsAgent(rows, run) });
+  if (query.kind === 'journal.question') {
+    const index = indexIn(query.wait) ?? run.length;
+    return done(
+      index < run.length && waitIdOf(run, index) === query.wait ? entryAt(rows, run, index).value : undefined,
+    );
+  }
+  if (query.kind !== 'journal.get') {
+    const { id, token = run.number } = query;
+    return token < run.number ? refused('STALE_TOKEN', { id, token }) : done(pageOfEntries(rows, run, query));
+  }
+  const last = run.ended === undefined ? run.refusal : run.length - 1;
+  const outcome = last === undefined ? firstInQueue(rows, run) : entryAt(rows, run, last).value;
+  return done({ head: headOf(rows, run, query.details), ...(outcome !== undefined && { outcome }) });
+}
+
+/** Returns whether the run and its ancestors are open, up to a durable call. */
+function holdsUpItsAgent(rows: RowReader, run: Run | undefined, depth = 0): boolean {
+  if (run === undefined || run.ended !== undefined || depth > maxDepth) return false;
+  if (run.forAgent === undefined || run.parent === undefined) return run.agent !== undefined;
+  return holdsUpItsAgent(rows, readRun(rows, run.parent), depth + 1);
+}
+
+function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
+  const first = run.agent !== undefined && stateOf(run) === 'waiting' ? firstOpenOf(rows, run.agent) : undefined;
+  return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
+}
+
+function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
+  const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
+  const first = firstWaits(rows, run);
+  const parent = details && run.parent !== undefined ? readRun(rows, run.parent) : undefined;
+  let room = maxQuestionBytes;
+  return {
+    id,
+    workflow,
+    ...(version > 0 && { version }),
+    state: stateOf(run),
+    ...(owner !== undefined && { node: owner }),
+    startedAt,
+    ...(ended !== undefined && { endedAt: lastAt }),
+    done: settled,
+    waits: first.map(([, { name = '', at, value }]) => {
+      if (value === undefined || value.length > room || isLargeValue(value)) return [name, at, undefined];
+      room -= value.length;
+      return [name, at, value];
+    }),
+    ...(details && {
+      asks: first.map(([index, { value }]) => [waitIdOf(run, index), value === undefined ? 0 : valueBytes(value)]),
+      parent: parent?.isForgotten ? undefined : parent?.id,
+      continued: run.continued,
+      rerunOf: run.rerunOf,
+      rerunAs: run.rerunAs,
+    }),
+  };
+}
+
+function firstWaits(rows: RowReader, run: Run): readonly (readonly [index: number, WholeEntry])[] {
+  if (run.waiting === 0 || run.ended !== undefined) return [];
+  const first = rows.range(waits, [run.number, part.wait]).take(maxWaitsShown);
+  return first.map(([[, , index]]) => [index, entryAt(rows, run, index)] as const).toArray();
+}
+
+type Reading = JournalQuery & { kind: 'journal.read' | 'journal.outline' };
+
+function pageOfEntries(rows: RowReader, run: Run, query: Reading): Value {
+  const { number, length, ended, starter } = run;
+  const { details, last = length } = query;
+  const isOutline = query.kind === 'journal.outline';
+  const from = Math.max(query.after ?? 0, length - last);
+  const page: Value[] = [];
+  let room = maxPageBytes;
+  const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, from] });
+  for (const [[, , index], [kind, at, node = starter, name, call, stored, tries, tookMs]] of left) {
+    let value = !details && ended !== undefined && isResult(kind, name) ? undefined : stored;
+    if (typeof value === 'number' && !isOutline) value = rows.get(results, [number, part.result, index]);
+    room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
+    if (typeof value === 'object' && isOutline && !isShort(value)) value = valueBytes(value);
+    if (details) page.push([kind, at, node, name, call, value, tries, tookMs]);
+    else if (isNote({ kind })) page.push(['waits', at, node, name, undefined, undefined, undefined]);
+    else page.push([kind, at, node, name, call, value, tries]);
+    if (room <= 0 || page.length === maxPageEntries || index === length - 1) break;
+  }
+  const end = from + page.length;
+  return { entries: page, next: end < length ? end : undefined, ...(details && { from }) };
+}
+
+type Listing = JournalQuery & { kind: 'journal.list' };
+
+/** Returns one page of the matching runs, newest first. */
+function pageOfRuns(rows: RowReader, query: Listing): Value {
+  const runs: Head[] = [];
+  let [room, rowsLeft] = [maxPageBytes, maxPageRows];
+  let next: number | undefined;
+  let visited: number | undefined;
+  for (const [number, run] of query.agent === undefined ? candidates(rows, query) : runsOf(rows, query.agent, query)) {
+    const isWanted = run !== undefined && matches(run, query) && !isDropped(rows, run);
+    if (rowsLeft <= 0) return { runs, next: visited };
+    if (isWanted && (room <= 0 || runs.length === maxPageRuns)) return { runs, next };
+    visited = number;
+    rowsLeft -= run === undefined ? 1 : 2;
+    if (!isWanted) continue;
+    const head = headOf(rows, run, query.details);
+    runs.push(head);
+    next = number;
+    room -= encodeValue(head).length;
+    rowsLeft -= 2 * head.waits.length + Number(head.parent !== undefined);
+  }
+  return { runs, next: undefined };
+}
+
+const matches = (
+  run: Run,
+  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject }: Listing,
+): boolean =>
+  agent === run.agent &&
+  (subject === undefined || subject === subjectOf(run)) &&
+  !run.isForgotten &&
+  workflow === run.workflow &&
+  isOpen !== (run.ended !== undefined) &&
+  (state === undefined || state === stateOf(run));
+
+const runsOf = (rows: RowReader, agent: string, { open: isOpen, after = Number.MAX_SAFE_INTEGER }: Listing) =>
+  rows
+    .range(isOpen ? queued : runsOfAgent, [agent], { after: [agent, after], reverse: true })
+    .map(([[, number]]) => [number, readRun(rows, number)] as const);
+
+/** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
+function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
+  const { workflow, state, subject, after = Number.MAX_SAFE_INTEGER } = query;
+  if (subject !== undefined) {
+    for (const [[, number]] of rows.range(bySubject, [subject], { after: [subject, after], reverse: true })) {
+      yield [number, readRun(rows, number)];
+    }
+  } else if (isHalted(state)) {
+    for (const [[, number], its] of rows.range(halted, [state], { after: [state, after], reverse: true })) {
+      yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
+    }
+  } else if (query.open === true || state === 'running' || state === 'undoing') {
+    for (const [[number], its] of rows.range(open, [], { after: [after], reverse: true })) {
+      yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
+    }
+  } else if (workflow !== undefined) {
+    for (const [[, number]] of rows.range(byWorkflow, [workflow], { after: [workflow, after], reverse: true })) {
+      yield [number, readRun(rows, number)];
+    }
+  } else {
+    // The last row of each run is its head.
+    const before = (number: number) => rows.first(runRows, [], { after: [number], reverse: true });
+    for (let found = before(after); found !== undefined; found = before(found[0][0])) {
+      const [[number], head] = found;
+      yield [number, unpackRun(number, head as readonly Value[])];
+    }
+  }
+}
+
+function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.owned' }): Value {
+  const { node, after = 0, known = Number.POSITIVE_INFINITY } = query;
+  const [owner, floor] = query.agent ? [asHost(node), 0] : [node, readWorker(rows, node)?.floor];
+  if (floor === undefined) return { runs: [], next: undefined };
+  const runs: Value[] = [];
+  let room = maxPageBytes;
+  for (const [[, token], number] of rows.range(owned, [owner], { after: [owner, Math.max(after, floor)] })) {
+    const run = readRun(rows, number) as Run;
+    const { id, workflow, version, length, isMarked } = run;
+    const listed: Value[] = [id, workflow, version, token, length];
+    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow + (run.agent ?? '') + (run.subject ?? ''));
+    // It is started and taken.
+    if (token > known && length === 2) {
+      const first = [0, 1]
+        .map((index) => entryAt(rows, run, index))
+        .map(({ kind, at, node: writer, name, value }) => [kind, at, writer, name, undefined, value, undefined]);
+      listed.push(first);
+      room -= encodeValue(first).length;
+    }
+    // Only nodes that take large runs own such a run.
+    if (isMarked) listed.splice(5, 1, listed[5], number);
+    if (run.agent !== undefined) listed.push([run.agent, run.hold]);
+    if (run.subject !== undefined) listed.splice(5, 3, listed[5], listed[6], listed[7], run.subject);
+    runs.push(listed);
+    if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
+  }
+  return { runs, next: undefined };
+}
+
+function definedNames(rows: RowReader): readonly string[] {
+  const names: string[] = [];
+  let room = maxPageBytes;
+  for (let found = rows.first(offers, []); found !== undefined && room > 0 && names.length < maxPageNames; ) {
+    const [[workflow]] = found;
+    names.push(workflow);
+    room -= Buffer.byteLength(workflow);
+    found = rows.first(offers, [], { after: [workflow] });
+  }
+  return names;
+}
+
+function definedVersions(rows: RowReader, workflow: string): Value {
+  const offered = rows
+    .range(offers, [workflow])
+    .take(maxPageRows)
+    .flatMap(([, all]) => all);
+  const ranges = new Map(offered.map(([since, latest]) => [`${since} ${latest}`, [since, latest]]));
+  return ranges.values().take(maxPageNames).toArray();
+}

@@ -1,0 +1,291 @@
+/**
+ * Workflow journals: what each run has done so far, and which node owns it.
+ *
+ * Nodes periodically announce the workflows that they serve. Each run is assigned to one such node, with a token higher
+ * than that of every previous owner. Appending requires this token, so a former owner cannot write. When a node stops
+ * announcing, its runs move to other nodes.
+ *
+ * Invariants:
+ * - A run has at most one owner, which serves the run's workflow and version. The first step fixes that version.
+ * - Each call has at most one outcome.
+ * - A journal is append-only. Only the `ended` entry of a child is replaced, when its parent undoes it.
+ * - A run that is being undone, or was undone, has cancelled its children, or a deadline is due that goes on with that.
+ * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
+ */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type {
+  QuotaClass,
+  RowCommandContext,
+  RowContext,
+  RowDeadline,
+  RowReader,
+  RowReducer,
+} from '../../../protocols/store/declare.ts';
+import { type Answer, done, isStoredValue } from '../../../protocols/store/declare.ts';
+import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
+import { advance, hasLostRecord, isDropped, park, parkedPrefix, tellOwner, unpark } from './agent-runs.ts';
+import { approve } from './approvals.ts';
+import { attend, dismiss, onTimer } from './attendance.ts';
+import { Change } from './change.ts';
+import {
+  alwaysFits,
+  entryOf,
+  type JournalCommand,
+  type JournalQuery,
+  journalCommands,
+  journalQueries,
+  runTopic,
+  type Written,
+} from './commands.ts';
+import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
+import { add, isStale } from './entries.ts';
+import { makesLarge, takesLarge } from './large-runs.ts';
+import { assign, end, handOver, lose, release } from './owners.ts';
+import { answerTo } from './queries.ts';
+import { refused, tooMany } from './refusals.ts';
+import { expire, forget, isAwaited, unschedule } from './retention.ts';
+import type { Run } from './run.ts';
+import { share } from './sharing.ts';
+import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
+import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
+import { spent } from './tables.ts';
+import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
+
+type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
+
+/**
+ * Unread signals from one node to one run. More are refused with `LIMIT_EXCEEDED`.
+ * @limit Workflows
+ */
+const maxSignals = 1_000; // Not across nodes, because a few could then exhaust it for the others.
+/** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
+const silentMs = 10_000;
+/** Entries that notify the watchers of a run. Steps do not, because there are too many. */
+const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'continued', 'ended']);
+
+export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> {
+  readonly name = 'journal';
+  readonly commands = journalCommands;
+  readonly queries = journalQueries;
+  readonly renewal = 'journal.attend';
+
+  quotaClassOf(command: JournalCommand): QuotaClass {
+    switch (command.kind) {
+      case 'journal.start':
+        return command.parent === undefined ? 'new' : 'open';
+      case 'journal.rerun':
+        return 'new';
+      case 'journal.append':
+        return command.entries.every(alwaysFits) ? 'end' : 'open';
+      case 'journal.tell':
+        return command.what === 'signal'
+          ? 'new'
+          : command.what === 'cancel' || command.what === 'undo'
+            ? 'end'
+            : 'open';
+      default:
+        // That includes `attend`: no run is undone without a node.
+        return 'end';
+    }
+  }
+
+  apply(command: JournalCommand, context: RowCommandContext): Answer {
+    const isEncoded = valuesIn(command).every((value) => value === undefined || isStoredValue(value));
+    if (!isEncoded) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
+    return changing(context, (change) => perform(change, context.client, command));
+  }
+
+  query(query: JournalQuery, rows: RowReader): Answer {
+    return answerTo(query, rows);
+  }
+
+  lost(node: NodeId, epoch: number, context: RowContext): void {
+    changing(context, (change) => {
+      if ((change.workers.get(node)?.epoch ?? Number.POSITIVE_INFINITY) <= epoch) dismiss(change, node, 'lost');
+    });
+  }
+
+  /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */
+  expire({ key, kind }: RowDeadline, context: RowContext): void {
+    changing(context, (change) => {
+      if (typeof key === 'string') return onNamedTimer(change, key);
+      const run = change.runs.get(key);
+      if (run === undefined) return;
+      if (kind === 'timer') change.deferred.add(run);
+      else expire(change, run);
+    });
+  }
+}
+
+function onNamedTimer(change: Change, key: string): void {
+  const subject = key.slice(key.indexOf(' ') + 1);
+  if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
+  else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
+  else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
+  else if (key.startsWith(timeoutPrefix)) {
+    const run = change.runs.get(Number(subject));
+    if (run !== undefined) timeOut(change, run);
+  } else onTimer(change, key);
+}
+
+export function changing<T>(context: RowContext, act: (change: Change) => T): T {
+  const change = new Change(context);
+  const result = act(change);
+  doDeferredWork(change);
+  for (const agent of change.agents) advance(change, agent);
+  change.save();
+  return result;
+}
+
+function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] {
+  if (command.kind === 'journal.start') return [command.input];
+  if (command.kind === 'journal.tell') return [command.value];
+  return command.kind === 'journal.append' ? command.entries.map(({ value }) => value) : [];
+}
+
+function perform(change: Change, node: NodeId, command: JournalCommand): Answer {
+  switch (command.kind) {
+    case 'journal.start':
+      return command.agent ? startCall(change, node, command, command.agent) : start(change, node, command);
+    case 'journal.attend':
+      return attend(change, node, command);
+    case 'journal.share':
+      return done(share(change.rows, node, command));
+    case 'journal.leave':
+      dismiss(change, node, 'left');
+      return done();
+    case 'journal.follow':
+      followRecord(change, command.agent, command.how);
+      return done();
+    case 'journal.drop':
+      dropRuns(change, command.agent);
+      return done();
+    default:
+      return performOnRun(change, node, command);
+  }
+}
+
+function performOnRun(change: Change, node: NodeId, command: Command<'append' | 'delete' | 'rerun' | 'tell'>): Answer {
+  const { id } = command;
+  const run = change.runs.find(id);
+  if (run === undefined || isDropped(change.rows, run)) return refused('NOT_FOUND', { id });
+  if (command.kind === 'journal.append') return append(change, node, run, command);
+  if (command.kind === 'journal.delete') return remove(change, run);
+  if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
+  const { what } = command;
+  if (what === 'undo') return undo(change, node, run);
+  if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
+  return what === 'signal' || what === 'approve'
+    ? signal(change, node, run, command)
+    : applyControl(change, node, run, what);
+}
+
+function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
+  const { rows, context, time } = change;
+  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
+  if (commits && (!isOwner || run.undoing !== undefined)) return refused('CONFLICT', { id });
+  if (!isOwner) return refused('STALE_TOKEN', { id, token, highest: run.token });
+  const from = run.length;
+  for (const entry of entries) {
+    if (run.token !== token || run.owner !== node) break;
+    if (!isStale(rows, run, entry)) appendOne(change, node, run, entry);
+  }
+  if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
+  doDeferredWork(change); // Those who watch this run should find its children cancelled.
+  if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
+  return done([from, run.length, time]);
+}
+
+function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
+  if (entry.kind === 'refused') refuse(change, node, run, entry);
+  else if (entry.kind === 'left') leave(change, run, entry);
+  else if (entry.kind === 'continued') continueAsNew(change, run, entry);
+  else add(change.rows, run, entryOf(entry, change.time, node));
+  // An owner's own time must not keep others from moving a silent run.
+  if ('at' in entry) run.lastAt = change.time;
+  if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
+  else if (entry.kind === 'failing') cancelChildren(change, run);
+  else if (entry.kind === 'ended') end(change, run);
+  else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
+}
+
+function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left' }): void {
+  if (parks !== undefined && run.agent !== undefined) park(change, run, parks);
+  if (run.parkedUntil === undefined) handOver(change, run, 'left', to);
+  else lose(change, run, 'left');
+}
+
+function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind: 'refused' }): void {
+  const holds = entry.holds === true;
+  // The owner had not heard of the cancellation yet. Undoing needs no room, so it begins again at once.
+  const goesOn = holds && run.undoing !== undefined;
+  if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.time, node, value: entry.value });
+  release(change, run);
+  if (holds) run.holder = node;
+  if (goesOn) assign(change, run);
+}
+
+function signal(change: Change, node: NodeId, run: Run, { id, what, name, value }: Command<'tell'>): Answer {
+  const { rows, workers } = change;
+  timeOut(change, run); // Its deadline may be late.
+  const sent = { name: `event ${name}`, node, value };
+  if (what === 'approve') {
+    const approved = approve(change, run, { name: `${name}`, node, value });
+    if (!approved.ok) return approved;
+  } else if (!answer(change, run, sent)) {
+    if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
+    buffer(rows, run, sent);
+  }
+  const worker = run.agent === undefined ? run.owner : undefined;
+  if (makesLarge(value) && worker !== undefined && !takesLarge(workers.get(worker))) handOver(change, run);
+  return announce(change, run);
+}
+
+function applyControl(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' | 'resume'): Answer {
+  const { rows, time } = change;
+  const { undoing, isPaused, refusal } = run;
+  const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };
+  if (isSo[what]) {
+    // A repeated request suggests that the owner is not acting on the first one.
+    if (what !== 'pause' && time - run.lastAt >= silentMs) handOver(change, run);
+    return done();
+  }
+  if (what === 'cancel') {
+    if (run.copying !== undefined) return refused('NOT_PERMITTED', { id: run.id, reason: 'copying' });
+    cancel(change, run, node);
+    return done();
+  }
+  add(rows, run, { kind: what, at: time, node });
+  if (run.owner === undefined) assign(change, run);
+  return announce(change, run);
+}
+
+/** Cancels a child for its parent, even if it has ended. */
+function undo(change: Change, node: NodeId, run: Run): Answer {
+  if (run.undoing !== undefined) return done();
+  if (!run.isUndoable) return refused('INVALID_ARGUMENT', { id: run.id, reason: 'not-undoable' });
+  if (run.ended !== undefined) {
+    unschedule(change, run);
+    Object.assign(run, { ended: undefined, isOverdue: false, length: run.length - 1 });
+  }
+  cancel(change, run, node);
+  return done();
+}
+
+function announce(change: Change, run: Run): Answer {
+  tellOwner(change, run);
+  change.context.emit(runTopic(run.id), true);
+  return done();
+}
+
+function remove(change: Change, run: Run): Answer {
+  const { id } = run;
+  if (run.ended === undefined) return refused('NOT_PERMITTED', { id, reason: 'open' });
+  if (run.copiers > 0) return refused('NOT_PERMITTED', { id, reason: 'copying' });
+  if (isAwaited(change, run)) {
+    return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: change.runs.get(run.parent as number)?.id });
+  }
+  forget(change, run);
+  return done();
+}

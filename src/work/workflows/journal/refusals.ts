@@ -1,0 +1,13 @@
+/** The refusals of the journal, and their wording. */
+import { defineRefusals } from '../../../protocols/store/store.ts';
+
+export const { accepted, refused, tooMany } = defineRefusals({
+  limits: {
+    'events-per-run': 'events of one node for one run',
+  },
+  reasons: {
+    'later-session': 'a later session of this node has begun',
+    'not-undoable': 'the run was not started as a child that can be undone',
+  },
+  handled: ['ended', 'open', 'awaited', 'copying', 'spoiled', 'asked-again', 'closed'],
+});

@@ -1,0 +1,98 @@
+/** How long an ended run is kept. */
+import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import { bitsOf } from './bloom.ts';
+import type { Change } from './change.ts';
+import { forEver } from './commands.ts';
+import { mayReopen, payerOf, type Run } from './run.ts';
+import { children, part, usedIds } from './tables.ts';
+
+/** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
+const keptMs = 7 * 24 * 3_600_000;
+/** It lasts this long even then, so that those who wait for the run can read its result. */
+const readMs = 60_000;
+/** The time that a running parent gets to store the result of its child. */
+const collectMs = 3_600_000;
+/** An undoable run with more undoable ancestors than this is kept until one of them is forgotten. */
+const maxAncestors = 16;
+
+const expiryOf = ({ number, keepMs, isOverdue }: Run, at: number): RowDeadline => ({
+  at,
+  key: number,
+  kind: keepMs === undefined && !isOverdue ? 'spare' : 'retention',
+});
+
+function keepUntil({ context }: Change, run: Run, at: number): void {
+  run.expiresAt = at;
+  context.schedule(expiryOf(run, at), payerOf(run));
+}
+
+/** Begins the retention of a run that has ended. */
+export function keep(change: Change, run: Run): void {
+  if (run.keepMs !== forEver) keepUntil(change, run, Math.min(forEver, run.lastAt + (run.keepMs ?? keptMs)));
+}
+
+/** Returns whether an open run may still undo this one, itself or through the runs between them. */
+export function mayBeUndone({ runs }: Change, run: Run): boolean {
+  let child = run;
+  for (let depth = 0; depth < maxAncestors; depth++) {
+    const parent = child.isUndoable && child.parent !== undefined ? runs.get(child.parent) : undefined;
+    if (parent === undefined || parent.ended === undefined) return parent !== undefined;
+    if (!mayReopen(parent)) return false;
+    child = parent;
+  }
+  return true;
+}
+
+/** Returns whether the parent of an ended run may still need its result. If the run were gone, it would start again. */
+export function isAwaited(change: Change, run: Run): boolean {
+  if (mayBeUndone(change, run)) return true;
+  const { runs, time } = change;
+  const parent = run.parent === undefined ? undefined : runs.get(run.parent);
+  if (parent === undefined || parent.ended !== undefined) return false;
+  const isRunning = parent.owner !== undefined && !parent.isPaused;
+  return !isRunning || Math.max(parent.runningSince, run.lastAt) > time - collectMs;
+}
+
+/** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
+export function expire(change: Change, run: Run): void {
+  const { time } = change;
+  const readBy = run.keepMs === undefined ? run.lastAt + readMs : time;
+  const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
+  if (until <= time) forget(change, run);
+  else {
+    unschedule(change, run);
+    run.isOverdue = true;
+    keepUntil(change, run, until);
+  }
+}
+
+export function unschedule({ context }: Change, run: Run): void {
+  if (run.expiresAt !== undefined) context.unschedule(expiryOf(run, run.expiresAt));
+  run.expiresAt = undefined;
+}
+
+/** Hides an ended run at once, and frees its id. Its rows are deleted as deferred work. */
+export function forget(change: Change, run: Run): void {
+  if (!run.isGenerated) rememberId(change.rows, run);
+  unschedule(change, run);
+  if (run.parent !== undefined) change.rows.delete(children, [run.parent, part.child, run.number]);
+  run.isForgotten = true;
+  change.deferred.add(run);
+}
+
+/**
+ * The ids of forgotten runs are in a Bloom filter, because a new run with such an id needs other keys for its steps. It
+ * has about 200 KB when full. An error only makes the keys of a run longer.
+ */
+const usedIdBlocks = 1_024;
+
+export function mayHaveBeenUsed(rows: RowReader, id: string): boolean {
+  const bits = bitsOf(id, usedIdBlocks);
+  return bits.isIn(rows.get(usedIds, [bits.block]));
+}
+
+function rememberId(rows: Rows, { id, starter }: Run): void {
+  const bits = bitsOf(id, usedIdBlocks);
+  const stored = rows.get(usedIds, [bits.block]);
+  if (!bits.isIn(stored)) rows.put(usedIds, [bits.block], bits.addedTo(stored), { node: starter, name: '' });
+}

@@ -1,0 +1,245 @@
+/** The three ways in which a run begins: it is started, it continues another as new, or it repeats another. */
+
+import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { holderToken } from '../../holds.ts';
+import { dropRun } from './agent-changes.ts';
+import { advance, isDropped, tellOwner } from './agent-runs.ts';
+import type { Change } from './change.ts';
+import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import { cancelChildren } from './deferred-work.ts';
+import { add, entryAt } from './entries.ts';
+import { assign, end, release } from './owners.ts';
+import { refused } from './refusals.ts';
+import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { agentOf, newRun, payerOf, type Run } from './run.ts';
+import { passMail, putBack } from './signals.ts';
+import { children, part, spent } from './tables.ts';
+import { watchTimeouts } from './timeouts.ts';
+
+/** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
+const maxSources = 4;
+
+const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input)).toString('base64');
+
+function create(
+  { runs, rows, context, time }: Change,
+  given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
+): Run {
+  const { id, workflow, starter, parent } = given;
+  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt: time });
+  run.isGenerated = given.isGenerated;
+  run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, id);
+  runs.add(run);
+  return run;
+}
+
+/** A run that only waits to be deleted with its agent is deleted now, so that its id is free. */
+function findKept(change: Change, id: string): Run | undefined {
+  const run = change.runs.find(id);
+  if (run === undefined || !isDropped(change.rows, run)) return run;
+  dropRun(change, run);
+  return undefined;
+}
+
+export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
+  const { rows, time } = change;
+  const { id, workflow, input, trace, generated, undoable } = command;
+  const claimant = command.claim && node;
+  const [parentId, token] = command.parent ?? [];
+  const parent = parentId === undefined ? undefined : findKept(change, parentId);
+  const known = findKept(change, id);
+  const isSuperseded = known !== undefined && parent !== undefined && supersedes(change, parent, known);
+  if (known !== undefined && !isSuperseded) {
+    if (known.workflow !== workflow || known.agent !== undefined || !beganWith(change, known, input)) {
+      return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+    }
+    const isOwn = parent !== undefined && known.parent === parent.number;
+    // It may have been started without `undoable`.
+    if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
+    // The answer to the first claim may have been lost.
+    if (claimant !== undefined && known.owner === claimant) change.context.emit(nodeTopic(claimant), id);
+    return done();
+  }
+  // The child would outlive a parent that has ended or is being undone.
+  const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
+  if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
+  if (known !== undefined) {
+    // The parent asks again until the former child has undone its steps.
+    if (known.ended === undefined || known.copiers > 0) return refused('NOT_PERMITTED', { id, reason: 'open' });
+    forget(change, known);
+  }
+  const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
+  run.subject = command.subject;
+  if (parent !== undefined) {
+    run.isUndoable = undoable === true;
+    run.forAgent = agentOf(parent);
+    rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
+  }
+  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  const previous = claimant && change.workers.get(claimant)?.latest;
+  assign(change, run, { claimant });
+  if (claimant === undefined || run.owner !== claimant) return done();
+  return done([run.version, run.token, previous, time, run.isMarked ? run.number : undefined]);
+}
+
+/** Queues the call of a durable method. Only the holder of the agent's record can, so none outlives a deletion. */
+export function startCall(
+  change: Change,
+  node: NodeId,
+  { id, workflow, input, trace, subject }: JournalCommand & { kind: 'journal.start' },
+  [agent, token, version]: readonly [string, number, number],
+): Answer {
+  const { rows, time } = change;
+  const known = findKept(change, id);
+  if (known !== undefined) {
+    const isSame = known.agent === agent && known.workflow === workflow && beganWith(change, known, input);
+    // The answer to the first claim may have been lost.
+    if (known.owner !== undefined) tellOwner(change, known);
+    return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+  }
+  if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
+  if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
+  const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
+  giveTo(run, { agent, version, forAgent: undefined, subject });
+  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  advance(change, agent, run);
+  return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
+}
+
+/** The keys of its steps always have its number, so that no id of an agent's runs needs to be remembered. */
+function giveTo(
+  run: Run,
+  { agent, version, forAgent, subject }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent'>,
+): void {
+  run.forAgent = forAgent;
+  run.subject = subject;
+  if (agent === undefined) return;
+  Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
+}
+
+/**
+ * Returns whether `parent` is a rerun, and `child` has failed or was cancelled in an earlier try of the same work. If the
+ * rerun took that outcome, no fix could help it.
+ */
+function supersedes(change: Change, parent: Run, child: Run): boolean {
+  const isSpoiled = child.undoing !== undefined || (child.ended ?? 'done') !== 'done';
+  if (!isSpoiled || parent.source === undefined || child.parent === undefined) return false;
+  if (child.parent === parent.number || isAwaited(change, child)) return false;
+  const earlier = withSources(change, child.parent);
+  return withSources(change, parent.source).some((number) => earlier.includes(number));
+}
+
+/** Returns the number of a run, that of its original, and so on. */
+function withSources({ runs }: Change, number: number): readonly number[] {
+  const numbers = [number];
+  for (let next = runs.get(number)?.source; next !== undefined && numbers.length < maxSources; ) {
+    numbers.push(next);
+    next = runs.get(next)?.source;
+  }
+  return numbers;
+}
+
+function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
+  if (run.firstInput !== undefined) return run.firstInput === digestOf(input);
+  return isSameStored(entryAt(rows, run, 0).value ?? input, input);
+}
+
+/** Gives the id of a run to a fresh one, and drops the former. */
+export function continueAsNew(change: Change, former: Run, entry: Written & { kind: 'continued' }): void {
+  const { rows, runs, context, time } = change;
+  const { parent, isGenerated, isUndoable } = former;
+  const node = former.owner as NodeId;
+  const first = entryAt(rows, former, 0);
+  const run = newRun({ ...former, number: context.nextToken() });
+  // A node that takes no large runs would repeat the keys.
+  Object.assign(run, { isGenerated, isUndoable, isReused: true, isLarge: true, continued: former.continued + 1 });
+  run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
+  run.rerunOf = former.rerunOf;
+  giveTo(run, former);
+  runs.add(run);
+  putBack(rows, former, entry.unread);
+  passMail(former, run);
+  if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
+    rows.put(children, [parent, part.child, run.number], true, payerOf(run));
+  }
+  add(rows, run, { kind: 'started', at: time, node, name: first.name, value: entry.value });
+  if (former.isPaused) add(rows, run, { kind: 'pause', at: time, node });
+
+  release(change, former);
+  // Nobody can read the entry, but the owner learns from the length that it was accepted.
+  Object.assign(former, { length: former.length + 1, ended: 'done', isForgotten: true });
+  watchTimeouts(change, former);
+  change.deferred.add(former);
+  assign(change, run);
+  if (run.owner !== node) context.emit(nodeTopic(node), run.id);
+}
+
+/** Starts a run that reuses outcomes of one that has ended or is stuck. It is assigned once they are copied. */
+export function rerun(
+  change: Change,
+  node: NodeId,
+  source: Run,
+  { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
+): Answer {
+  const { rows, runs, time } = change;
+  if (resumes) {
+    // Another request has resumed the run already.
+    if (source.ended === undefined || source.ended === 'done') return done();
+    const isResumable = source.ended === 'failed' && source.rerunAs === undefined && agentOf(source) === undefined;
+    if (!isResumable || as !== id) return refused('NOT_PERMITTED', { id, reason: 'ended', state: source.ended });
+  }
+  const known = resumes ? undefined : findKept(change, as);
+  if (known !== undefined) {
+    const isSame = known.rerunOf === id && (known.continued > 0 || known.source === source.number);
+    return isSame ? done() : refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
+  }
+  const isOpen = source.ended === undefined;
+  if (isOpen && (source.refusal === undefined || source.undoing !== undefined)) {
+    return refused('NOT_PERMITTED', { id, reason: 'open' });
+  }
+  const parent = source.parent === undefined ? undefined : runs.get(source.parent);
+  if (isOpen ? parent !== undefined && parent.ended === undefined : mayBeUndone(change, source)) {
+    return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: parent?.id });
+  }
+  if (reused > (source.spoiled ?? reused)) {
+    return refused('NOT_PERMITTED', { id, reason: 'spoiled', step: (source.spoiled ?? 0) + 1 });
+  }
+  const { workflow } = source;
+  const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
+  Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
+  giveTo(run, source);
+  add(rows, run, { kind: 'started', at: time, node, value: entryAt(rows, source, 0).value });
+  source.rerunAs = as;
+  source.copiers += 1;
+  change.deferred.add(run);
+  if (isOpen) replace(change, node, source, run);
+  if (resumes) {
+    // Steps that were undone run again, and must not repeat their keys.
+    Object.assign(run, { isGenerated: source.isGenerated, isReused: true, isLarge: true, rerunOf: source.rerunOf });
+    run.firstInput = source.firstInput;
+    forget(change, source);
+  }
+  return done();
+}
+
+/** Ends a stuck run without undoing its steps, since its rerun builds on them. */
+function replace(change: Change, node: NodeId, stuck: Run, run: Run): void {
+  passMail(stuck, run);
+  run.isLarge ||= stuck.isLarge;
+  Object.assign(stuck, { undoing: 'cancelled', undoneBy: node, refusal: undefined });
+  add(change.rows, stuck, { kind: 'ended', at: change.time, node, name: 'cancelled' });
+  cancelChildren(change, stuck);
+  end(change, stuck);
+  change.context.emit(runTopic(stuck.id), true);
+}
+
+/** Call it when a run has undone a call. If the outcome came from another run, no further rerun may take it from there. */
+export function invalidateSources({ runs }: Change, run: Run, call: number): void {
+  let copy: Run | undefined = run;
+  for (let depth = 0; depth < maxSources && copy?.source !== undefined && call < copy.reused; depth++) {
+    copy = runs.get(copy.source);
+    if (copy !== undefined) copy.spoiled = Math.min(call, copy.spoiled ?? call);
+  }
+}

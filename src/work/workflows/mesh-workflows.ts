@@ -1,0 +1,158 @@
+/** The workflows of a node: it defines them, starts runs, and has handles for any run. */
+
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import { during, type Work } from '../../base/reporting/telemetry.ts';
+import type { Value } from '../../base/value.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { RetryOptions } from '../../protocols/store/store.ts';
+import {
+  encodeInput,
+  givenName,
+  newId,
+  orderingArguments,
+  orderingOptions,
+  type Store,
+} from '../../protocols/store/store.ts';
+import type { Flow } from './calls.ts';
+import type { Child } from './children.ts';
+import { states } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
+import { type HandleParts, runHandle } from './run-handle.ts';
+import { RunReader } from './run-reader.ts';
+import { untilStored } from './tenure.ts';
+import { WorkflowWorker } from './workflow-worker.ts';
+import type {
+  ListRunsOptions,
+  StartRunOptions,
+  Workflow,
+  WorkflowOptions,
+  WorkflowRun,
+  WorkflowStatus,
+  Workflows,
+} from './workflows.ts';
+
+const startArguments = v.object({
+  workflow: givenName,
+  id: v.optional(givenName),
+  subject: v.optional(givenName),
+  ...orderingOptions,
+});
+const listArguments = v.object({
+  workflow: v.optional(givenName),
+  agent: v.optional(givenName),
+  subject: v.optional(givenName),
+  open: v.optional(v.boolean('must be true or false')),
+  state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
+  limit: v.optional(wholeFrom(1, 100_000), 100),
+  ...orderingOptions,
+});
+
+export class MeshWorkflows implements Workflows {
+  readonly #store: Store;
+  readonly worker: WorkflowWorker;
+  readonly #handles: HandleParts;
+  /** The number in the last id that was generated. */
+  #lastId: number | undefined;
+
+  constructor(store: Store, warn: (message: string) => void = () => undefined) {
+    const stopping = new AbortController();
+    this.#store = store;
+    this.worker = new WorkflowWorker({
+      store,
+      stopping,
+      startChild: (child, parent, signal) =>
+        this.#start(child, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true }, parent),
+    });
+    this.#handles = {
+      store,
+      reader: new RunReader(store, warn),
+      stopping: stopping.signal,
+      newId: (workflow) => this.#nextId(workflow),
+      endOf: (id, signal) => this.worker.endOf(id, signal),
+    };
+  }
+
+  define<Input = Value, Result = Value>(
+    name: string,
+    code: (flow: Flow, input: Input) => Result | Promise<Result>,
+    options: WorkflowOptions = {},
+  ): Workflow<Input, Result> {
+    const [version, dispose] = this.worker.define(name, code, options);
+    return {
+      name,
+      version,
+      start: (...rest) => this.start<Result>(name, ...rest),
+      dispose,
+      [Symbol.asyncDispose]: dispose,
+    };
+  }
+
+  async start<Result = Value>(
+    workflow: string,
+    input?: unknown,
+    options: StartRunOptions = {},
+  ): Promise<WorkflowRun<Result>> {
+    checkCall('start', startArguments, options, { workflow });
+    const { id = this.#nextId(workflow), subject, ...waiting } = options;
+    const isGenerated = options.id === undefined;
+    const bytes = encodeInput('The input of a workflow', input);
+    const storing = untilStored();
+    if (storing !== undefined) await storing;
+    await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false, subject }, waiting);
+    return this.get<Result>(id);
+  }
+
+  /** Counts up from a random number, so that the runs of one process are neighbours in the index of ids. */
+  #nextId(workflow: string): string {
+    this.#lastId = ((this.#lastId ?? Number.parseInt(newId(this.#store).slice(0, 12), 16)) + 1) % 16 ** 12;
+    return `${workflow.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
+  }
+
+  async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
+    const { id, workflow, input, isGenerated, isUndoable, subject } = started;
+    const { client, telemetry } = this.#store;
+    const onAnswer = this.worker.claim(started);
+    const command = {
+      kind: 'journal.start',
+      id,
+      workflow,
+      input,
+      ...(parent !== undefined && { parent }),
+      ...(subject !== undefined && { subject }),
+      ...(isGenerated && { generated: true }),
+      ...(isUndoable && { undoable: true }),
+      ...(onAnswer !== undefined && { claim: true }),
+    };
+    const work = (): Work => ({ name: `start ${workflow}`, kind: 'producer', details: { 'quorate.run': id } });
+    let traceparent: string | undefined;
+    const answer = await during(telemetry, work, async (trace) => {
+      traceparent = trace?.traceparent;
+      const traced = trace === undefined ? command : { ...command, trace: traceparent };
+      return accepted(await client.repeat(traced, { ...waiting, need: parent === undefined ? 'new' : 'open' }), {
+        ALREADY_EXISTS: (data) =>
+          `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
+        NOT_PERMITTED: () => `Run '${id}' of the original is still being undone. The new child starts after that.`,
+      });
+    });
+    onAnswer?.(answer, traceparent);
+  }
+
+  get<Result = Value>(id: string): WorkflowRun<Result> {
+    return runHandle<Result>(this.#handles, id);
+  }
+
+  async list(options: ListRunsOptions = {}): Promise<readonly WorkflowStatus[]> {
+    return this.#handles.reader.list(checkCall('list', listArguments, options));
+  }
+
+  async defined(options?: OrderingOptions): Promise<readonly string[]> {
+    checkCall('defined', orderingArguments, options);
+    return this.#handles.reader.defined(options);
+  }
+
+  /** Lets running steps finish, and hands the runs over to other nodes. */
+  stop(): Promise<void> {
+    return this.worker.stop();
+  }
+}

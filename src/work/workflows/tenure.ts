@@ -1,0 +1,77 @@
+/** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Store } from '../../protocols/store/store.ts';
+import { notOwner } from './failures.ts';
+import { type Entry, type Head, isLargeValue } from './journal/commands.ts';
+import type { Optimism } from './optimism.ts';
+import type { RunEnd } from './run-result.ts';
+import { WideAbort } from './wide-abort.ts';
+
+/** Where the calling code runs. Each attempt of a step has its own object. */
+export interface PlaceInRun {
+  readonly tenure: Tenure;
+  readonly step?: { readonly call: number; isRetried(error: unknown): boolean };
+}
+
+export const inRun = new AsyncLocalStorage<PlaceInRun>();
+
+/** Returns a promise if the calling code has seen results that are not stored yet. No other run may hear of those. */
+export function untilStored(): Promise<void> | undefined {
+  return inRun.getStore()?.tenure.optimism?.stored?.then((isStored) => {
+    if (!isStored) throw notOwner();
+  });
+}
+
+interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
+  readonly store: Pick<Store, 'client'>;
+  readonly token: number;
+}
+
+export class Tenure {
+  readonly run: OwnedRun;
+  /** Whether the run is a durable call. */
+  readonly isOfAgent: boolean;
+  readonly optimism: Optimism | undefined;
+  /** Aborts when this node stops executing the run. */
+  readonly over = new WideAbort();
+  /** The run's last entry is on its way to the validators. */
+  hasSentEnd = false;
+  /** Undefined if the run goes on, here or elsewhere. */
+  endedAs: Head['state'] | undefined;
+  /** Set if this node wrote the end. */
+  #end: RunEnd | undefined;
+
+  constructor(run: OwnedRun, isOfAgent: boolean, optimism?: Optimism) {
+    this.optimism = optimism;
+    this.run = run;
+    this.isOfAgent = isOfAgent;
+  }
+
+  onEnded({ name, value }: Entry): void {
+    const { id, workflow } = this.run;
+    this.endedAs = name as Head['state'];
+    if (this.hasSentEnd && typeof value !== 'number' && !isLargeValue(value))
+      this.#end = { head: { id, workflow, state: this.endedAs }, outcome: value };
+  }
+
+  /**
+   * Resolves when this node stops executing the run: with its end, if this node wrote that. Returns undefined if the end
+   * may be stored already, because the id could belong to another run by now.
+   */
+  whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    if (this.hasSentEnd || this.over.aborted || signal?.aborted) return undefined;
+    return new Promise((resolve, reject) => {
+      const onOver = (): void => {
+        signal?.removeEventListener('abort', onAbort);
+        resolve(this.#end);
+      };
+      const onAbort = (): void => {
+        this.over.unlisten(onOver);
+        reject(signal?.reason);
+      };
+      this.over.listen(onOver);
+      signal?.addEventListener('abort', onAbort, { once: true });
+    });
+  }
+}

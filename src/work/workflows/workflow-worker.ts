@@ -1,0 +1,250 @@
+/** The side of a node that executes runs: it defines workflows, runs what it is assigned, and hands runs over. */
+import { stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import { Semaphore } from '../../base/runtime/semaphore.ts';
+import { Turns } from '../../base/runtime/turns.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import type { Value } from '../../base/value.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { isExpected } from '../../protocols/store/store.ts';
+import type { Child } from './children.ts';
+import { type Definition, Definitions } from './definitions.ts';
+import { Execution, type ExecutionParts } from './execution.ts';
+import { flowOver } from './flow.ts';
+import { type ActiveRun, LoadSharing } from './load-sharing.ts';
+import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
+import type { RunEnd } from './run-result.ts';
+import { SlowSteps } from './slow-steps.ts';
+import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
+import { leaseMs, WorkerRegistration } from './worker-registration.ts';
+import type { WorkflowOptions } from './workflows.ts';
+
+export interface WorkerParts {
+  readonly store: Store;
+  /** The worker aborts it when it has stopped. */
+  readonly stopping: AbortController;
+  readonly startChild: (
+    child: Child,
+    parent: readonly [id: string, token: number],
+    signal: AbortSignal,
+  ) => Promise<void>;
+}
+
+/** What differs between the runs of workflows and those of durable methods. */
+type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic'> &
+  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'beforeEnd' | 'sendEnd'>;
+
+/** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
+const drainMs = 5_000;
+const leaveMs = 1_000;
+
+export class WorkflowWorker {
+  readonly store: Store;
+  readonly #parts: WorkerParts;
+  readonly #definitions: Definitions;
+  readonly #registration: WorkerRegistration;
+  readonly #outcomes = new UnwrittenOutcomes();
+  /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
+  readonly #context = new OwnContext();
+  readonly #turns: Turns;
+  readonly #slowSteps: SlowSteps;
+  readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
+  readonly #handOvers = new WeakMap<Execution, Promise<void>>();
+  #owned: OwnedRuns | undefined;
+  #ofAgents: OwnedRuns | undefined;
+  #isLeaving = false;
+  /** Settles when the validators have been told of the last change of the definitions. */
+  #announced = Promise.resolve();
+
+  constructor(parts: WorkerParts) {
+    const { store } = parts;
+    const stopping = parts.stopping.signal;
+    this.store = store;
+    this.#parts = parts;
+    this.#turns = new Turns(store.clock);
+    this.#slowSteps = new SlowSteps(store.clock, stopping);
+    const loadSharing = new LoadSharing({
+      store,
+      stopping,
+      definitions: () => this.#definitions.all,
+      runsOf: (definition) => this.#runsOf(definition).filter(({ execution }) => !this.#handOvers.has(execution)),
+      handOver: (execution, to) => void this.#handOver(execution, to),
+    });
+    const onFirstWaiter = (): void => {
+      this.#registration.withdrawOffers();
+      loadSharing.wake();
+    };
+    const watcher = { now: () => store.clock.now(), onFirstWaiter };
+    this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
+    this.#registration = new WorkerRegistration({
+      store,
+      stopping,
+      served: () => (this.#isLeaving ? [] : this.#definitions.all),
+      onBegin: () => {
+        this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
+      },
+      onEnd: () => {
+        this.#owned?.stop();
+        this.#owned = undefined;
+      },
+    });
+  }
+
+  /** Returns the version, and the function that removes the definition. */
+  define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
+    const [definition, replaced] = this.#definitions.add(name, code, options);
+    this.#announced = this.#registration.announce();
+    for (const former of replaced) void this.#retire(former);
+    let retired: Promise<void> | undefined;
+    const dispose = async (): Promise<void> => {
+      if (this.#definitions.remove(definition) && !this.#isLeaving) {
+        this.#announced = this.#registration.announce();
+        retired = Promise.all([this.#announced, this.#retire(definition)]).then(() => undefined);
+      }
+      await retired;
+    };
+    return [definition.version, dispose];
+  }
+
+  /**
+   * Returns a function if a start of this workflow should claim its run. Pass it the answer. If none comes, the periodic
+   * check finds the run.
+   */
+  claim({ id, workflow, input, subject }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
+    const owned = this.#owned;
+    const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
+    if (owned === undefined || !isServed) return undefined;
+    return (answer, trace) => {
+      if (owned === this.#owned) owned.adopt({ id, workflow, input, trace, subject }, answer);
+      // The token may be from a registration that has ended.
+      else if (answer !== undefined) this.#owned?.look();
+    };
+  }
+
+  /** See `Tenure.whenEnded`. Returns undefined if this node does not execute the run. */
+  endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    return this.#find(id)?.tenure.whenEnded(signal);
+  }
+
+  #find(id: string): Execution | undefined {
+    return this.#owned?.executions.get(id) ?? this.#ofAgents?.executions.get(id);
+  }
+
+  /** Follows the runs that are assigned to the agents of this node, until it stops. */
+  followAgents(execute: OwnedRunsParts['execute']): OwnedRuns {
+    this.#ofAgents = new OwnedRuns(this.store, { execute, ofAgents: true });
+    return this.#ofAgents;
+  }
+
+  /** Lets running steps finish, and hands the runs over to other nodes. */
+  async stop(): Promise<void> {
+    const { store, stopping } = this.#parts;
+    this.#isLeaving = true;
+    if (this.#registration.hasBegun) {
+      void this.#registration.announce({ timeoutMs: leaveMs });
+      await this.#drain();
+    }
+    stopping.abort(stopped());
+    this.#ofAgents?.stop();
+    this.#registration.end();
+    if (this.#registration.hasBegun) {
+      // On failure, the lease expires instead.
+      await store.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch((error: unknown) => {
+        if (!isExpected(error)) store.onError(error, 'giving back the runs of workflows');
+      });
+    }
+  }
+
+  get #executions(): readonly Execution[] {
+    return [...(this.#owned?.executions.values() ?? [])];
+  }
+
+  async #drain(): Promise<void> {
+    await within(this.#parts.store.clock, drainMs, Promise.all(this.#executions.map((execution) => execution.drain())));
+  }
+
+  #runsOf(definition: Definition): readonly ActiveRun[] {
+    const all = this.#executions.flatMap((execution) => this.#activeRuns.get(execution) ?? []);
+    return all.filter((run) => run.definition === definition);
+  }
+
+  #handOver(execution: Execution, to?: NodeId): Promise<void> {
+    const handing = this.#handOvers.get(execution) ?? execution.handOver(to);
+    this.#handOvers.set(execution, handing);
+    return handing;
+  }
+
+  /** Hands over the runs of a definition that this node no longer has. */
+  async #retire(definition: Definition): Promise<void> {
+    await Promise.all(this.#runsOf(definition).map(({ execution }) => this.#handOver(execution)));
+  }
+
+  /** Gives back a run that was assigned just as its definition was removed. On failure, the next check finds it again. */
+  async #decline({ id, token }: Assignment): Promise<void> {
+    const { store, stopping } = this.#parts;
+    await this.#announced;
+    try {
+      await store.client.submit({ kind: 'journal.append', id, token, entries: [{ kind: 'left' }] }, stopping);
+    } catch (error) {
+      if (!isExpected(error)) store.onError(error, `workflow run '${id}'`);
+    }
+  }
+
+  #execute(assignment: Assignment): Execution | undefined {
+    const { workflow, version } = assignment;
+    if (this.#isLeaving) return undefined;
+    const definition = this.#definitions.find(workflow, version);
+    if (definition === undefined) {
+      void this.#decline(assignment);
+      return undefined;
+    }
+    const execution = this.executionOf(assignment, this.#owned as OwnedRuns, {
+      code: definition.code,
+      slots: definition.slots,
+      optimistic: definition.optimistic,
+      context: this.#context,
+      agreedNow: () => this.#registration.agreedNow(),
+    });
+    this.#activeRuns.set(execution, { execution, definition, version });
+    return execution;
+  }
+
+  executionOf(
+    { id, workflow, version, token, mark, subject }: Assignment,
+    owned: OwnedRuns,
+    hosting: Hosting,
+  ): Execution {
+    const { store, startChild } = this.#parts;
+    const { code, slots, optimistic, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
+    const execution: Execution = new Execution({
+      store,
+      id,
+      workflow,
+      token,
+      slots,
+      optimistic,
+      leaseMs,
+      context,
+      mark,
+      turns: this.#turns,
+      slowSteps: this.#slowSteps,
+      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
+      code: (self, input) =>
+        code(
+          // A replay gives the run a new token, so that what its code writes begins again too.
+          flowOver(self, { version, subject }, () => void this.#handOver(self, store.self)),
+          input as never,
+        ),
+      childrenOf: (run) => this.#find(run)?.children,
+      endOf: (run, signal) => this.endOf(run, signal),
+      onEnded: () => owned.forget(execution),
+      startChild: (child, signal) => startChild({ ...child, subject }, [id, token], signal),
+      agreedNow,
+      onEntry,
+      beforeEnd,
+      sendEnd,
+    });
+    return execution;
+  }
+}

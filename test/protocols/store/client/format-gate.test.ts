@@ -1,0 +1,82 @@
+import { expect, test } from 'vitest';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
+import { CommandClient } from '../../../../src/protocols/store/client/client.ts';
+import type { Ordering } from '../../../../src/protocols/store/client/ordering.ts';
+import type { ReadOptions } from '../../../../src/protocols/store/options.ts';
+import { ManualClock, settle } from '../local-store.ts';
+
+/** A client of a group that knows a request from the format that the request names. */
+function setUp(format: number) {
+  const clock = new ManualClock();
+  const world = { group: { format }, hasQuorum: true, sent: [] as string[] };
+  const answer = async (bytes: Uint8Array, { consistency }: ReadOptions = {}): Promise<Uint8Array> => {
+    const { kind, format: since = 7 } = (decodePayload(bytes) as { value: unknown }).value as {
+      kind: string;
+      format?: number;
+    };
+    if (!world.hasQuorum && consistency !== 'local') throw new QuorateError('NO_QUORUM', 'No quorum.');
+    world.sent.push(kind);
+    return encodePayload(since <= world.group.format ? [kind] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
+  };
+  const ordering = { submit: answer, query: answer } as Ordering;
+  const client = new CommandClient({ ordering, clock, rng: seededRng(1), timeoutMs: 5_000, group: () => world.group });
+  const pass = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 100) {
+      await settle();
+      clock.advance(100);
+    }
+  };
+  return { client, world, pass };
+}
+
+test('all calls to a group share one read of its format, and another group is asked again', async () => {
+  const { client, world } = setUp(7);
+  await Promise.all([client.submit({ kind: 'a' }), client.query({ kind: 'b' })]);
+  await client.submit({ kind: 'c' });
+  world.group = { format: 7 };
+  await client.submit({ kind: 'd' });
+  expect(world.sent).toEqual(['storage.ready', 'a', 'b', 'c', 'storage.ready', 'd']);
+});
+
+test('calls wait for format 7 and keep their order, while declarations pass', async () => {
+  const { client, world, pass } = setUp(6);
+  const calls = [client.submit({ kind: 'a' })];
+  await pass(900);
+  calls.push(client.submit({ kind: 'b' }, { timeoutMs: 2_000 }));
+  await client.submit({ kind: 'machines.declare', format: 5 });
+  world.group.format = 7;
+  await pass(600);
+  await Promise.all(calls);
+  expect(world.sent.filter((kind) => kind !== 'storage.ready')).toEqual(['machines.declare', 'a', 'b']);
+});
+
+test('a call that waits ends with its own timeout or signal, and is not sent', async () => {
+  const { client, world, pass } = setUp(6);
+  const abort = new AbortController();
+  const ended: unknown[] = [];
+  for (const options of [{}, { timeoutMs: 1_000 }, { signal: abort.signal }]) {
+    client.submit({ kind: 'a' }, options).catch((error: unknown) => ended.push(error));
+  }
+  abort.abort('enough');
+  await pass(1_500);
+  expect(ended).toMatchObject(['enough', { code: 'NO_QUORUM', data: { reason: 'not-converted' } }]);
+  expect(world.sent).not.toContain('a');
+});
+
+test('a local read needs no quorum, even as the first call', async () => {
+  const { client, world } = setUp(7);
+  world.hasQuorum = false;
+  expect(await client.query({ kind: 'a' }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
+});
+
+test('a command that needs the newest format fails with advice in format 7', async () => {
+  const { client, world } = setUp(7);
+  expect([await client.hasFormat(7), await client.hasFormat(8)]).toEqual([true, false]);
+  const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
+  await expect(client.submit({ kind: 'a', format: 8 })).rejects.toMatchObject(refusal);
+  world.group.format = 8;
+  expect(await client.submit({ kind: 'a', format: 8 })).toMatchObject({ ok: true });
+  expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+});

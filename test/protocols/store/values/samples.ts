@@ -1,0 +1,36 @@
+import { createCipheriv, hash } from 'node:crypto';
+import { atOnce } from '../../../../src/base/runtime/sliced.ts';
+import { type CutValue, cut } from '../../../../src/protocols/store/values/chunk-tree.ts';
+import type { FetchChunks } from '../../../../src/protocols/store/values/tree-walk.ts';
+
+/** Returns bytes that look random, and depend only on the seed. */
+export function noise(length: number, seed = 1): Uint8Array {
+  const cipher = createCipheriv('aes-256-ctr', hash('sha256', String(seed), 'buffer'), new Uint8Array(16));
+  return new Uint8Array(cipher.update(new Uint8Array(length)));
+}
+
+export const joined = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
+
+/** `toEqual` takes seconds for a megabyte. */
+export const same = (a: unknown, b: Uint8Array): boolean => a instanceof Uint8Array && Buffer.compare(a, b) === 0;
+
+export const cutNow = (value: Uint8Array): CutValue => atOnce(cut(value));
+
+export const stillClock = { now: () => 0 };
+
+/** Returns a fetch from a function, and counts what it supplies. */
+export function from(chunk: (hash: string) => Uint8Array | undefined): FetchChunks & { bytes: number; chunks: number } {
+  const fetch = Object.assign(
+    async (...[hashes, onChunk]: Parameters<FetchChunks>) => {
+      for (const name of hashes) {
+        const found = chunk(name);
+        if (found === undefined) continue;
+        fetch.bytes += found.length;
+        fetch.chunks += 1;
+        onChunk(name, found);
+      }
+    },
+    { bytes: 0, chunks: 0 },
+  );
+  return fetch;
+}
