@@ -10,7 +10,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import type { Telemetry } from '../../base/reporting/telemetry.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { CommandClient } from './client/client.ts';
@@ -59,15 +59,13 @@ export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecor
 export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
 
 /** One group of validators, as one node sees it. A node that follows two groups has two stores. */
-export interface Store {
+export interface Store extends Runtime {
   readonly self: NodeId;
   /** Higher at each start of this node. */
   readonly epoch: number;
   readonly zone: string;
   readonly client: CommandClient;
   readonly sessions: Sessions;
-  readonly clock: Clock;
-  readonly rng: Rng;
   readonly suspects: Suspects;
   /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
@@ -77,6 +75,5 @@ export interface Store {
   readonly nameOf: (node: string) => string;
   readonly telemetry?: Telemetry | undefined;
   sign(bytes: Uint8Array): Uint8Array;
-  readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
 }
