@@ -1,6 +1,11 @@
-/** Exponential backoff with jitter, so that many nodes do not retry at the same moment. */
+/** Exponential backoff: the formula, and a sequence of its delays with jitter. */
 import type { Rng } from './clock.ts';
 
+/** Returns the delay that follows `retries` earlier ones. It starts at `firstMs`, and grows by `factor` up to `maxMs`. */
+export const backoffDelay = (retries: number, firstMs: number, maxMs = Infinity, factor = 2): number =>
+  Math.min(maxMs, firstMs * factor ** retries);
+
+/** Adds jitter to growing delays, so that many nodes do not retry at the same moment. */
 export class Backoff {
   readonly #rng: Rng;
   readonly #firstMs: number;
@@ -22,7 +27,7 @@ export class Backoff {
    */
   next(atLeastMs = 0): number {
     const base = Math.max(this.#nextMs, atLeastMs);
-    this.#nextMs = Math.min(this.#maxMs, base * this.#factor);
+    this.#nextMs = backoffDelay(1, base, this.#maxMs, this.#factor);
     return Math.min(this.#maxMs, base) * (0.75 + 0.5 * this.#rng.float());
   }
 
