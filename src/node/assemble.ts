@@ -93,6 +93,8 @@ export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variab
 export interface PlatformCoordination extends CoordinationParts {
   readonly store: Store;
   readonly registryNames: ExclusiveNames;
+  /** Resolves when the validator here may confirm, as far as the archive is concerned. */
+  readonly whenWriter?: () => Promise<void>;
   readonly stepDown?: MeshParts<unknown>['stepDown'];
   /** Calls the listener when this node may have become a validator of the mesh, or ceased to be one. */
   readonly onRoleChange?: (listener: () => void) => void;
@@ -141,16 +143,17 @@ export async function assemble<Custom>(
   const settled: typeof platform.settled = (how) =>
     // A disk that ends with its container keeps only what the validator can still archive.
     options.archive?.takeOver === true
-      ? platform.settled(how).then(() => coordination.store.client.assertRunning())
+      ? platform.settled(how).then(() => coordination.whenWriter?.())
       : platform.settled(how);
   const receipts = new SharedReceipts({
     entries: stores.entries,
     former: platform.former,
     flush: () => {
-      // The health checks report a full disk.
+      // The health checks report a full disk, and a store that is down.
       settled().catch(
         (error: unknown) =>
-          isOneOf(error, 'DATA_DIR_UNUSABLE', 'STOPPED') || of('outbox').onError(error, 'writing receipts'),
+          isOneOf(error, 'DATA_DIR_UNUSABLE', 'ARCHIVE_UNAVAILABLE', 'STOPPED') ||
+          of('outbox').onError(error, 'writing receipts'),
       );
     },
     onError: of('outbox').onError,

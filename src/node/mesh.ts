@@ -237,22 +237,22 @@ const thisMachine: Environment = {
   },
   commit: currentCommit,
   telemetry: (options) => openTelemetry(options, version),
-  assemble: (assembly) => assembleHere(assembly, assembly.options.archive?.takeOver === true),
+  assemble: assembleHere,
 };
 
-async function assembleHere<Custom>(assembly: Assembly<Custom>, takesOver: boolean): Promise<MeshParts<Custom>> {
+async function assembleHere<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> {
   const { mode, signal } = assembly.options;
   if (mode === 'local') return assemble(assembly, localPlatform(assembly));
   // Loaded lazily, because a single-process mesh does not need libp2p.
   const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
   const takeOver = async (dataDir: string): Promise<void> =>
     (await import('./backup/take-over.ts')).takeOver(assembly, dataDir);
-  return assembleOnSite(assembly, startStandby, takesOver ? takeOver : undefined);
+  return assembleOnSite(assembly, startStandby, assembly.options.archive?.takeOver === true ? takeOver : undefined);
 }
 
-/** Starts the machine's validator for a process that has left it. It must not take the mesh back from a successor. */
+/** Starts the machine's validator for a process that has left it. */
 async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
-  const node = new Node(options, { ...thisMachine, assemble: (assembly) => assembleHere(assembly, false) });
+  const node = new Node(options, thisMachine);
   await node.start();
   const ended = new Promise<QuorateError | undefined>((resolve) => {
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));

@@ -4,9 +4,9 @@ import { existsSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import type { Mesh } from '../../src/index.ts';
+import { defineStateMachine, type Mesh } from '../../src/index.ts';
 import { listArchive, restoreFromArchive } from '../../src/node/backup/from-archive.ts';
-import { HeadObject } from '../../src/protocols/store/archive/head.ts';
+import { HeadObject, succeeded } from '../../src/protocols/store/archive/head.ts';
 import { ArchivePart } from '../../src/protocols/store/archive/part.ts';
 import { deleteExpiredGroups } from '../../src/protocols/store/archive/retention.ts';
 import { openArchiveStores } from '../../src/storage/objects/open.ts';
@@ -15,6 +15,12 @@ import { directory, failure, node } from './mesh-nodes.ts';
 
 const text = (seed: number) => Buffer.from(seededRng(seed).bytes(600_000)).toString('base64');
 const values = (mesh: Mesh) => mesh.coordination.map<string>('values');
+const tally = defineStateMachine({
+  name: 'sum',
+  version: 1,
+  initial: () => 0,
+  apply: (state: number, by: number) => ({ state: state + by, result: state + by }),
+});
 const timeoutMs = 120_000;
 
 async function place() {
@@ -214,4 +220,32 @@ it('a copy on the machine of its mesh neither meets that nor takes its seat', as
   const again = await start();
   expect([await has(again, 'a', 1), await has(copy, 'a', 2)]).toEqual([true, true]);
   expect([again, copy].map((mesh) => mesh.status().members.alive)).toEqual([1, 1]);
+});
+
+it('a node keeps its own disk if its successor has stored nothing, and allows no second process', async () => {
+  const { archive: url, stores } = await place();
+  vi.stubEnv('QUORATE_STATE_DIR', join(url, '../state'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const start = () => node({ archive: { url, takeOver: true }, coordination: { timeoutMs } });
+  const first = await start();
+  await write(first, 'a', 1);
+  expect((await failure(start(), 'INVALID_OPTIONS')).message).toContain('one process');
+  await first.stop();
+  const object = new HeadObject(stores.root, 'default');
+  const seen = await object.read();
+  const term = { group: '0'.repeat(64), writer: 'lost', since: Date.now(), isStored: false };
+  await object.write(seen, { ...succeeded(seen.head, 'default', term), isReleased: true });
+  const again = await start();
+  expect([again.id, await has(again, 'a', 1)]).toEqual([first.id, true]);
+});
+
+it('a successor that cannot replay the log leaves the mesh to the running node', async () => {
+  const { archive: url } = await place();
+  const start = (name: string, machines: (typeof tally)[]) =>
+    node({ archive: { url, takeOver: true }, dataDir: join(url, '..', name), coordination: { timeoutMs, machines } });
+  const first = await start('first', [tally]);
+  await first.coordination.stateMachine(tally).submit(1);
+  await write(first, 'a', 1);
+  await failure(start('second', []), 'STATE_MACHINE_MISSING');
+  expect(await has(first, 'a', 1)).toBe(true);
 });

@@ -6,8 +6,8 @@ export interface Finding {
    * @remarks
    * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
-   * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one) and
-   * `upgrade`. Those of a hybrid node's zone begin with `zone`.
+   * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
+   * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`.
    */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';

@@ -1,4 +1,3 @@
-import { QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { toJson } from '../../control/json.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
@@ -110,7 +109,7 @@ export function announce(
   terminal.out('\nCtrl-C stops the node.\n\n');
 }
 
-/** Prints membership, validator, health and agent events until `signal` aborts. */
+/** Prints membership, validator, health and agent events until `signal` aborts, or the node stops its parts. */
 export async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Promise<void> {
   const nameOf = (node: string): string => mesh.membership.nameOf(node);
   const off = mesh.on('member', ({ member, previous }) => {
@@ -138,6 +137,4 @@ export async function followEvents(mesh: Mesh, report: Report, signal: AbortSign
     offValidators();
     offHealth();
   }
-  if (!signal.aborted)
-    throw new QuorateError('STOPPED', `The node ${nameOf(mesh.id)} stopped by itself; its log says why.`);
 }

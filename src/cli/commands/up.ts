@@ -80,11 +80,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
     report('stopped', {}, () => 'stopped before the node had started');
     return exitCodes.ok;
   }
-  let isReplaced = false;
-  mesh.on('replaced', () => {
-    isReplaced = true;
-  });
-  const ended = new Promise<Error | undefined>((resolve) => mesh.on('stopped', ({ error }) => resolve(error)));
+  const ended = new Promise<unknown>((resolve) => mesh.on('stopped', resolve));
   let web: readonly SiteServer[] = [];
   let isLoaded = modules.length === 0;
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
@@ -104,9 +100,12 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
       collectGarbageSooner(); // After the loading, because V8 rejects code that was cached under other flags.
       announce(mesh, options, { control: control?.path, web }, { terminal, json });
       await followEvents(mesh, report, interrupted);
-      // The events end with the parts of the node, but a node that was replaced must stay alive.
-      const error = isReplaced ? await untilAborted(ended, interrupted) : undefined;
-      if (error !== undefined) throw error;
+      // A node that was replaced has stopped its parts, but stays alive.
+      await untilAborted(ended, interrupted);
+      throw new QuorateError(
+        'STOPPED',
+        `The node ${mesh.membership.nameOf(mesh.id)} stopped by itself; its log says why.`,
+      );
     } catch (error) {
       if (!interrupted.aborted || error !== interrupted.reason) throw error;
     } finally {

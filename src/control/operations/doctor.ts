@@ -16,6 +16,8 @@ export const doctor = operation({
   summary: 'diagnose problems with a node or this machine',
   input: {},
   async run(mesh, _, { facts, signal }) {
+    // The parts of a node that is stopping or was replaced answer nothing.
+    if (mesh.status().state !== 'running') return [...mesh.health().findings];
     await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
     const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
     const findings = await diagnose(mesh, facts, signal);

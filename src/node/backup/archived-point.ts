@@ -1,4 +1,5 @@
 /** Reads one point of an archive, and says what it lacks. A restore and its rehearsal differ only in what they keep. */
+
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
@@ -6,7 +7,8 @@ import { feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-fi
 import { withMachineForLog } from '../../migrate/load.ts';
 import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
 import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts';
-import { damagedArchive } from '../../protocols/store/archive/format.ts';
+import { damagedArchive, entryKey } from '../../protocols/store/archive/format.ts';
+import { HeadObject } from '../../protocols/store/archive/head.ts';
 import { type ArchivePart, type Base, blocksOf } from '../../protocols/store/archive/part.ts';
 import { type Replayed, replayArchive } from '../../protocols/store/archive/replay.ts';
 import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
@@ -85,7 +87,16 @@ export async function readContents(contents: Contents): Promise<{ losses: string
     losses.push(`the archive lacks the latest state of ${stateless.length} of the agents, such as ${some}`);
   }
   if (gapUntil !== undefined) losses.push(`the archive has no points between ${iso(state.time)} and ${iso(gapUntil)}`);
+  if (await hasLostEnd(archive, point)) losses.push('the archive lacks the last entries of its log');
   return { losses, feedFile };
+}
+
+/** Signatures cannot show that the newest entries were removed, but the head says how far the log went. */
+export async function hasLostEnd({ root }: ArchiveStores, { definition, part, base, at }: Point): Promise<boolean> {
+  const { head } = await new HeadObject(root, definition.name).read();
+  const { lastEntry = 0 } = head?.terms.find(({ group }) => group === part.group) ?? {};
+  const last = await part.lastEntry(base.entry.number);
+  return last !== undefined && last.modifiedAt <= at && last.key < entryKey(lastEntry);
 }
 
 /** Restores a point into memory. */

@@ -139,8 +139,8 @@ export async function listArchive(
  * Throws `NOT_FOUND` if the archive lacks that point, `ARCHIVE_UNAVAILABLE`, `KEY_INVALID`, and as `recoverDataDir` does.
  *
  * @remarks
- * The data is checked against the validators' signatures. Those cannot show that the newest objects were removed, so
- * check `asOf` as well as `losses`.
+ * The data is checked against the validators' signatures. Those cannot show that the last seconds before a crash are
+ * missing, so check `asOf` as well as `losses`.
  *
  * The restored mesh copies its large values into its own part of the archive, so the store holds them twice until the
  * retention has passed. Supervised agents wait about 17 s for a former host that had crashed. A stream offset from

@@ -1,13 +1,15 @@
 /** With `archive.takeOver`: fills the directory of a starting node from the archive, unless it holds the mesh already. */
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
+import { damagedArchive } from '../../protocols/store/archive/format.ts';
 import { type Head, HeadObject, type Term } from '../../protocols/store/archive/head.ts';
-import { listGroups, roleIn } from '../../protocols/store/archive/lineage.ts';
+import { type Lineage, listGroups, roleIn } from '../../protocols/store/archive/lineage.ts';
 import { asMessage, findingOfRole } from '../../protocols/store/archive/role.ts';
-import { lostHead, takeHead } from '../../protocols/store/archive/succession.ts';
+import { lostHead, passHead, takeHead } from '../../protocols/store/archive/succession.ts';
 import { decodeDefinition, defineGroup, encodeDefinition, idOf } from '../../protocols/store/group/definition.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { keyName, readNodeId, replaceIdentity } from '../../storage/key-file.ts';
@@ -17,7 +19,8 @@ import { openDataDir } from '../files/open-data-dir.ts';
 import { groupMemory } from '../files/validator-files.ts';
 import type { Assembly } from '../parts.ts';
 import { groupsIn, iso, latestStored } from './archived-groups.ts';
-import { type Point, pointOf } from './archived-point.ts';
+import { hasLostEnd, type Point, pointOf, replayPoint } from './archived-point.ts';
+import { NewStores } from './new-stores.ts';
 import { writeRestoredNode } from './restored-node.ts';
 
 /** The caller holds the lock of the directory. Throws `ARCHIVE_UNAVAILABLE`, `KEY_INVALID` and `DATA_DIR_UNUSABLE`. */
@@ -35,18 +38,30 @@ export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dat
   try {
     const object = new HeadObject(root, mesh, true);
     const { head } = await object.read(signal);
-    if (await holdsMesh(dataDir, head, root.location)) return;
+    const own = await nodeIn(dataDir);
+    if (own !== undefined && (await holdsMesh(dataDir, own, head, root.location))) return;
     const unnamed = head === undefined ? await listGroups(archive, '', signal) : [];
     if (unnamed.some((one) => one.newest && (one.mesh ?? mesh) === mesh)) throw lostHead(mesh);
-    // A node with the wrong key must fail before the running one has stopped for it.
-    await latestPoint(archive, head?.terms ?? []);
+    const preview = await latestPoint(archive, head?.terms ?? []);
     const cipher = await openDataDir(dataDir, keys, options);
+    // The running node may have the only good copy, so it must not stop for a successor that cannot restore.
+    if (preview !== undefined && head?.isReleased === false) {
+      await using scratch = new NewStores();
+      await scratch.fill({ batches: [] }, new Map([['rows', join(dataDir, 'rehearsal.db')]]), cipher);
+      await replayPoint(preview, scratch.get('rows'), machines);
+    }
     const founder = createIdentity();
     const group = defineGroup(mesh, [founder.id], 0);
     if (head?.isReleased === false)
       logger.info(`Waiting for node ${head.terms[0].writer} to hand over, or for its lease to end.`);
-    await takeHead({ object, clock, signal, term: { group: idOf(group), writer: founder.id } }, async (earlier) => {
+    const successor = { object, clock, signal, term: { group: idOf(group), writer: founder.id } };
+    await takeHead(successor, async (earlier) => {
       const point = await latestPoint(archive, earlier);
+      if (own !== undefined) {
+        if ((point?.part.group ?? own.group) === own.group)
+          return passHead(successor, { group: own.group, writer: own.id });
+        logger.warn(`Another node has run this mesh since ${dataDir} was used. This node goes on from the archive.`);
+      }
       // A directory without a key counts as empty, so an interrupted start begins anew.
       await rm(join(dataDir, keyName), { force: true });
       if (point === undefined) {
@@ -71,13 +86,25 @@ export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dat
   }
 }
 
-/** Returns false for a directory that is empty, or whose group was replaced. Throws if it holds other data. */
-async function holdsMesh(dataDir: string, head: Head | undefined, location: string): Promise<boolean> {
+interface StoredNode extends Pick<Lineage, 'group' | 'ancestors'> {
+  readonly id: string;
+}
+
+async function nodeIn(dataDir: string): Promise<StoredNode | undefined> {
   const definition = decodeDefinition((await groupMemory(dataDir).load()) ?? new Uint8Array(0));
-  if (definition === undefined || (await readNodeId(dataDir)) === undefined) return false;
-  const group = idOf(definition);
+  const id = await readNodeId(dataDir);
+  return definition && id && { id, group: idOf(definition), ancestors: definition.recovers };
+}
+
+/** Returns false for a directory whose group was replaced. Throws if it holds other data. */
+async function holdsMesh(
+  dataDir: string,
+  { group, ancestors }: StoredNode,
+  head: Head | undefined,
+  location: string,
+): Promise<boolean> {
   const claim = (await readClaims(dataDir))[group];
-  const role = roleIn(head, { group, ancestors: definition.recovers, isCopy: claim === 'copy' });
+  const role = roleIn(head, { group, ancestors, isCopy: claim === 'copy' });
   if (role === 'current' || role === 'former') return role === 'current';
   if (claim !== 'copy' && (head === undefined || claim === 'any' || claim === head.beat)) return true;
   const advice = `To take over, start with an empty directory in place of ${dataDir}. To run this data, leave out takeOver.`;
@@ -90,7 +117,13 @@ async function holdsMesh(dataDir: string, head: Head | undefined, location: stri
 export async function latestPoint(archive: ArchiveStores, terms: readonly Term[]): Promise<Point | undefined> {
   for (const term of terms) {
     const found = await latestStored([term], await groupsIn(archive, term.group), archive.root.location);
-    if (found !== undefined) return pointOf(found, Number.POSITIVE_INFINITY);
+    if (found === undefined) continue;
+    const point = await pointOf(found, Number.POSITIVE_INFINITY);
+    if (!(await hasLostEnd(archive, point))) return point;
+    throw damagedArchive(
+      found.part.store.location,
+      "the last entries of its log are gone. Put them back, or accept the loss with 'quorate restore'",
+    );
   }
   return undefined;
 }

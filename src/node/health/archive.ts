@@ -106,8 +106,8 @@ function statusOf(parts: ArchiveWatchParts, wanted: string | undefined): Pick<Or
   const location = wanted ?? best?.location;
   if (location === undefined || (isOptional && validators.length === 0)) return {};
   const { lagMs, failure } = own ?? best ?? {};
-  const { earliest, writer, lacksLease } = own ?? {};
-  return { archive: { location, lagMs, failure, earliest, role, writer, lacksLease, validators } };
+  const { earliest, writer, isWaiting } = own ?? {};
+  return { archive: { location, lagMs, failure, earliest, role, writer, isWaiting, validators } };
 }
 
 /** Any validator can write for all, so the archive is as current as the best of them finds it. */
@@ -126,12 +126,12 @@ export function* ofArchive(
   nameOf: (node: string) => string,
 ): Generator<Finding> {
   if (archive === undefined) return;
-  const { role = 'current', location, lacksLease, failure } = archive;
+  const { role = 'current', location, isWaiting, failure } = archive;
   if (role !== 'current')
-    yield { ...findingOfRole(role, printable(location), group), ...(lacksLease === true && { unready: true }) };
-  else if (lacksLease === true) {
-    const found = `nothing is confirmed, because this node does not hold its lease in the archive ${location}`;
-    yield unready('writer', printable(found), printable(failure ?? 'It goes on as soon as the store answers.'));
+    yield { ...findingOfRole(role, printable(location), group), ...(isWaiting === true && { unready: true }) };
+  else if (isWaiting === true) {
+    const found = `nothing is confirmed, because this node cannot renew its lease or write its changes in ${location}`;
+    yield unready('lease', printable(found), printable(failure ?? 'It goes on as soon as the store answers.'));
   }
   yield* ofBackup(archive, nameOf);
 }

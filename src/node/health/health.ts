@@ -53,7 +53,7 @@ const lookMs = 1_000;
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
-const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks)$/;
+const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */

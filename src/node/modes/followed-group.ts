@@ -174,6 +174,7 @@ export class FollowedGroup<Custom> {
       start: () => ordering.start(),
       refused: () => ordering.refused,
       neededPeers: () => ordering.neededPeers(),
+      whenWriter: () => this.#tenure.whenWriter(),
       stepDown: () => stepDown(this.#reconfiguration),
       onRoleChange: (listener) => {
         this.#onRoleChange = listener;

@@ -1,7 +1,7 @@
 /** What a node does when its group gets or loses the head of the archive, and how that group ends when the node stops. */
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId } from '../../base/identity/node-id.ts';
-import type { Timer } from '../../base/runtime/clock.ts';
+import { pause, type Timer } from '../../base/runtime/clock.ts';
 import type { ArchiveOwner } from '../../protocols/store/archive/archive.ts';
 import { asMessage, findingOfRole } from '../../protocols/store/archive/role.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
@@ -61,6 +61,18 @@ export class GroupTenure implements ArchiveOwner {
     if (!this.#isReplaced || definition === undefined) return;
     const finding = findingOfRole('former', this.#assembly.options.archive?.url ?? '', idOf(definition));
     throw new QuorateError('NO_QUORUM', asMessage(finding), { reason: 'replaced' });
+  }
+
+  /** Holds back what is confirmed without the validator, such as the save of an eventual agent. */
+  async whenWriter(): Promise<void> {
+    const { client, clock, timeoutMs } = this.#store;
+    for (const end = clock.now() + timeoutMs; clock.now() < end; await pause(clock, 100)) {
+      client.assertRunning();
+      if (this.#ordering.validator?.archive?.mayConfirm === true) return;
+    }
+    const message =
+      "This change is not confirmed, because this node cannot write to its archive. See 'quorate doctor'.";
+    throw new QuorateError('ARCHIVE_UNAVAILABLE', message, { reason: 'unreachable' });
   }
 
   /** Archives what was confirmed, and stops the ordering. */

@@ -52,7 +52,9 @@ export async function assembleOnSite<Custom>(
   const state = stateDirectory(options.dataDir);
   // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;
-  const hasSite = options.discover && state !== undefined && !isForgetful;
+  // With `takeOver`, each directory counts as a container of its own.
+  const isContainer = takeOver !== undefined && options.dataDir !== undefined;
+  const hasSite = options.discover && state !== undefined && !isForgetful && !isContainer;
   // A hybrid node shares a site with its zone. Its bootstrap addresses imply nothing about the zone's validators.
   const isHybrid = options.mode === 'hybrid';
   const { validators, group, zoneValidators, found } = options.coordination;
@@ -76,7 +78,8 @@ export async function assembleOnSite<Custom>(
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
   if (options.dataDir === undefined) await shareKeysBeside(site.dataDir, keys, options);
-  if (site.validatorDir === site.dataDir) await takeOver?.(site.dataDir);
+  if (takeOver !== undefined && site.validatorDir !== site.dataDir) throw secondProcess(site);
+  await takeOver?.(site.dataDir);
   // Founding needs the node's id, and its key must not reach the disk in the clear.
   if (keys !== undefined) await loadOrCreateIdentity(site.dataDir, await openDataDir(site.dataDir, keys, options));
   const decides = !isTold && site.validatorDir === site.dataDir;
@@ -175,6 +178,12 @@ async function openUsableSite<Custom>(
     );
     return undefined;
   }
+}
+
+/** Only the validator's process learns of a handover, so another would go on confirming. */
+function secondProcess({ validatorDir }: Site): QuorateError {
+  const problem = `allows one process in a container, and this mesh belongs to another${validatorDir ? `, in ${validatorDir}` : ''}. Stop that one first, or connect to it as a client`;
+  return wrongOptions({ 'archive.takeOver': problem });
 }
 
 function cannotFound(): QuorateError {

@@ -17,7 +17,7 @@ export type NameOf = Store['nameOf'];
 export type Locate = Store['locate'];
 
 export function storeFor<Custom>(
-  { options, clock, rng, suspects, telemetry, onError }: Assembly<Custom>,
+  { options, clock, rng, suspects, telemetry, lifecycle, onError: report }: Assembly<Custom>,
   ordering: Ordering,
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
@@ -25,6 +25,10 @@ export function storeFor<Custom>(
   ofGroup: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> = {},
 ): Store {
   const { timeoutMs } = options.coordination;
+  // With `takeOver`, the store may stop before the work that uses it.
+  const onError: Store['onError'] = (error, where) => {
+    if (!(lifecycle.signal.aborted && isQuorateError(error, 'STOPPED'))) report(error, where);
+  };
   const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });
   if (telemetry !== undefined) client.onLatency((ms) => telemetry.record('quorate.command.duration', ms));
   return {

@@ -76,8 +76,8 @@ export interface ArchiveHealth {
   readonly role?: ArchiveRole | undefined;
   /** The id of the node that holds the archive's lease. Only a validator knows it. */
   readonly writer?: string | undefined;
-  /** True while the validator here has `takeOver` but not the lease, and so confirms nothing. */
-  readonly lacksLease?: boolean | undefined;
+  /** True while the validator here has `takeOver`, and confirms nothing until the store works. */
+  readonly isWaiting?: boolean | undefined;
   /** What each present validator reports. One without an archive has no `location`. `lagMs` is set above 15 s. */
   readonly validators: readonly {
     readonly id: NodeId;

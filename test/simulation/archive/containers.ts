@@ -119,7 +119,7 @@ export class Containers {
       clock,
       restoredAt,
       role: () => mesh.status().coordination.archive?.role,
-      finding: () => mesh.health().findings.find(({ check }) => check === 'writer'),
+      finding: () => mesh.health().findings.find(({ check }) => check === 'writer' || check === 'lease'),
       keys: () => Array.fromAsync(map.entries(), ({ key }) => key),
       pause: () => world.pause(network),
       resume: () => world.resume(network),

@@ -69,7 +69,8 @@ it.each(seeds(costly(12)))('a mesh has one writer, and its successor has what it
       expect(keys).not.toContain('from a copy');
       expect(old.mesh.health()).toMatchObject({ ready: false, alive: end !== 'stop' });
       expect(copy?.role() ?? 'copy').toBe('copy');
-      await Promise.all([old.mesh.stop(), copy?.mesh.stop()]);
+      const [{ status }] = await Promise.allSettled([old.mesh.stop(), copy?.mesh.stop()]);
+      expect(status, end).toBe(safeUntil === at ? 'fulfilled' : 'rejected');
     }
     await all.wait(100_000);
     expect(await groupsOf(all)).toEqual([current.group]);
@@ -218,13 +219,15 @@ scenario('a successor that dies within its first snapshot is passed over', 'take
 });
 
 scenario('with takeOver, an outage stops confirmations, and they go on after it', 'take-over', async (all, first) => {
+  const kind = first.mesh.agents.define('eventual', ({ save }) => ({ put: () => save(1) }));
+  const agent = await kind.start({ id: 'one' });
   first.link.isCut = true;
   await all.wait(15_000);
   expect(first.finding()).toMatchObject({ unready: true, found: expect.stringContaining('lease') });
-  const writing = first.map.set('waiting', '').then(() => first.link.isCut);
+  const writing = [first.map.set('waiting', ''), agent.put()].map((write) => write.then(() => first.link.isCut));
   await all.wait(3_000);
   first.link.isCut = false;
-  expect(await writing).toBe(false);
+  expect(await Promise.all(writing)).toEqual([false, false]);
 });
 
 for (const how of ['empty', 'take-over'] as const) {
@@ -237,3 +240,26 @@ for (const how of ['empty', 'take-over'] as const) {
     expect(await stopped).toMatchObject({ error: undefined, unarchived: { code: 'ARCHIVE_UNAVAILABLE' } });
   });
 }
+
+scenario('a writer that can renew its lease but not write its log waits', 'take-over', async (all, first) => {
+  const [confirmed, began] = [load(all, first), all.world.now];
+  all.store.fault = (operation) => (operation === 'create' ? 'refused' : undefined);
+  await all.wait(25_000);
+  expect(Math.max(...confirmed.values()) - began).toBeLessThan(12_000);
+  expect(first.finding()).toMatchObject({ unready: true });
+  all.store.fault = undefined;
+  await first.map.set('again', '');
+});
+
+scenario('a node that stops writes its log again if the store has lost it', 'take-over', async (all, first) => {
+  for (const key of all.store.objects.keys()) if (key.startsWith(first.group)) all.store.objects.delete(key);
+  await first.mesh.stop();
+  expect((await (await all.start('take-over')).map.get('large'))?.value).toBe(large);
+});
+
+scenario('a log that has lost its end is not taken for whole', 'take-over', async (all, first) => {
+  await first.map.set('last', '');
+  await first.mesh.stop();
+  all.store.objects.delete([...all.store.objects.keys()].findLast((key) => key.includes('/log/')) as string);
+  for (const how of ['take-over', 'restore'] as const) await expect(all.start(how)).rejects.toThrow('last entries');
+});

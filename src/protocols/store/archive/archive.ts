@@ -38,8 +38,8 @@ export interface ArchiveStatus {
   readonly role?: ArchiveRole | undefined;
   /** The node that holds the head's lease. */
   readonly writer?: string | undefined;
-  /** True while a validator with `takeOver` lacks the lease, and so confirms nothing. */
-  readonly lacksLease?: boolean;
+  /** True while a validator with `takeOver` confirms nothing, because it lacks the lease or is far behind. */
+  readonly isWaiting?: boolean;
 }
 
 /** A group whose state another one continues, from after this sequence. */

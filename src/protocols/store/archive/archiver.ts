@@ -142,21 +142,29 @@ export class Archiver {
     };
   }
 
-  /** True if the group's latest archived point can be restored. */
-  get isStored(): boolean {
-    return this.#log?.isSound === true;
+  /** The number of the log's last entry, if that point can be restored. */
+  get lastEntry(): number | undefined {
+    return this.#log?.isSound === true ? this.#log.number : undefined;
   }
 
-  /** Resolves with true when the archive has all changes so far, and with false if the store fails or time runs out. */
+  /**
+   * Checks that the store still has the log, and adds all changes so far. Resolves with false if changes are left
+   * because the store fails or time runs out.
+   */
   async flush(withinMs: number): Promise<boolean> {
-    if (this.#lackingSince === never || this.#rank === never) return true;
-    const at = this.#now;
+    if (this.#rank === never) return true;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#flush = { at, resolve };
+    const flush = { at: this.#now, resolve };
+    this.#flush = flush;
+    this.#checkedAt = -never;
     this.#restUntil = -never;
     this.#wake();
     await within(this.#source.clock, withinMs, promise);
-    return this.#lackingSince > at;
+    return this.#hasAllUntil(flush.at);
+  }
+
+  #hasAllUntil(time: number): boolean {
+    return this.#lackingSince > time && this.lastEntry !== undefined;
   }
 
   stop(): void {
@@ -209,7 +217,8 @@ export class Archiver {
       this.#excusedAt = this.#now;
       this.#checkedAt = -never;
     }
-    if (restMs === undefined || this.#lackingSince > (this.#flush?.at ?? never)) this.#flush?.resolve();
+    const isFlushed = this.#checkedAt > -never && this.#hasAllUntil(this.#flush?.at ?? never);
+    if (restMs === undefined || isFlushed) this.#flush?.resolve();
     this.#restUntil = restMs === undefined ? this.#now + retryMs : began + (this.#flush ? restMs / 10 : restMs);
     const hasWork = restMs === undefined || Math.min(this.#lackingSince, this.#snapshotDueSince) < never;
     this.#turns.set(hasWork ? Math.max(this.#now, this.#restUntil) : this.#checkedAt + this.#checkMs);
@@ -376,7 +385,7 @@ export class Archiver {
         await deleteBefore(part, base, (hash) => this.#log?.blocks.has(hash) === true);
         this.#expired = base.entry.number;
       }
-      const head = this.#writer !== undefined && this.isStored ? heldHead() : undefined;
+      const head = this.#writer !== undefined && this.lastEntry !== undefined ? heldHead() : undefined;
       if (head !== undefined) await deleteExpiredGroups(this.#parts, head, time, this.#stopping.signal);
       this.#hasSwept ||= head !== undefined;
       this.#earliest = await part.earliest();

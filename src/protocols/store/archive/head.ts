@@ -30,6 +30,8 @@ export interface Term {
   readonly since: number;
   /** True once the group has a snapshot. Until then, the state of the mesh is that of the term before. */
   readonly isStored: boolean;
+  /** The number of the last entry at the last renewal. A log that ends earlier has lost its end. */
+  readonly lastEntry?: number | undefined;
 }
 
 export interface Head {
@@ -48,7 +50,7 @@ export type Claim = number | 'any' | 'copy';
 
 const whole = v.pipe(v.number(), v.safeInteger());
 const group = v.pipe(v.string(), v.regex(/^[\da-f]{64}$/));
-const term = v.object({ group, writer: v.string(), since: whole, isStored: v.boolean() });
+const term = v.object({ group, writer: v.string(), since: whole, isStored: v.boolean(), lastEntry: v.optional(whole) });
 const schema = v.object({
   mesh: v.string(),
   terms: v.tupleWithRest([term], term),

@@ -40,8 +40,8 @@ export interface LeaseParts {
   readonly takeOver: boolean;
   readonly claim: Claim | undefined;
   readonly signal: AbortSignal;
-  /** Returns true if the group has a snapshot in the archive. */
-  readonly isStored: () => boolean;
+  /** Returns the number of the log's last entry, if the group can be restored. */
+  readonly lastEntry: () => number | undefined;
   /** Returns true for a group that this node has left because it had decided nothing. Its lease counts for nothing. */
   readonly wasBlank: (group: string) => boolean;
   /** Reports a failure of the work, and then resolves with undefined. */
@@ -166,16 +166,16 @@ export class HeadLease {
     // Nobody can have seen this beat before the previous read began.
     if (isNews && !head.isReleased) this.#trust(readBefore);
     const [{ writer, isStored }, quietMs] = [head.terms[0], this.#clock.now() - this.#beatAt];
-    const isOwnDue = !this.#hasRenewed || quietMs >= renewMs || (!isStored && this.#parts.isStored());
+    const isOwnDue = !this.#hasRenewed || quietMs >= renewMs || (!isStored && this.#parts.lastEntry() !== undefined);
     const isDue = isLost || head.isReleased || (writer === identity.id ? isOwnDue : quietMs >= leaseMs / 2);
     return isDue ? this.#write(seen, this.#renewal(head), signal) : true;
   }
 
   #renewal(head: Head): Head {
-    const { source, isStored } = this.#parts;
-    const next = renewed(head, { writer: source.identity.id, isStored: head.terms[0].isStored || isStored() });
-    // A request from before this process began may have outlived its node. A node that still waits asks again.
-    return { ...next, isWanted: next.isWanted && this.#hasRenewed };
+    const lastEntry = this.#parts.lastEntry();
+    const stored = lastEntry !== undefined && { isStored: true, lastEntry };
+    // A request may have outlived its node. A node that still waits asks again.
+    return { ...renewed(head, { writer: this.#parts.source.identity.id, ...stored }), isWanted: false };
   }
 
   async #write(seen: Sighting, head: Head, signal: AbortSignal): Promise<boolean> {
@@ -195,13 +195,18 @@ export class HeadLease {
 
   /** Decides the role of a group that the head does not name, and takes the head if the group is entitled to it. */
   async #claim(seen: Sighting, signal: AbortSignal): Promise<boolean> {
-    const { source, stores, isStored } = this.#parts;
+    const { source, stores, lastEntry } = this.#parts;
     const { group, mesh, identity, definition } = source;
     const isMarked = (await stores.root.stat(copyKey(group), signal)) !== undefined;
     const verdict = isMarked ? 'copy' : await this.#verdict(signal);
     if (verdict === 'wait') return true;
     if (verdict === 'take') {
-      const term = { group, writer: identity.id, since: Math.floor(this.#clock.wallNow()), isStored: isStored() };
+      const term = {
+        group,
+        writer: identity.id,
+        since: Math.floor(this.#clock.wallNow()),
+        isStored: lastEntry() !== undefined,
+      };
       return this.#write(seen, succeeded(this.head, mesh, term), signal);
     }
     if (verdict === 'copy' && !isMarked) {

@@ -19,6 +19,8 @@ const lastChanceMs = 30_000;
 const retryMs = 250;
 /** A writer that is further behind keeps the mesh, because it might fail to catch up. */
 const handoverLagMs = 5_000;
+/** With `takeOver`, a crash loses the lag, so a validator that is further behind waits for the archive. */
+const maxLagMs = 10_000;
 
 export interface LeasedArchiveParts extends Omit<ArchiverParts, 'failures' | 'heldHead'> {
   readonly owner: ArchiveOwner;
@@ -35,12 +37,13 @@ export class LeasedArchive implements ValidatorArchive {
   readonly #stopping = new AbortController();
   #reportedRole: ArchiveRole | undefined;
   #isSealed = false;
+  #isFarBehind = false;
 
   constructor(source: ArchiveSource, parts: LeasedArchiveParts) {
     const { stores, report, owner, claim, takeOver = false } = parts;
     const { signal } = this.#stopping;
     const consequence = takeOver
-      ? 'The mesh tries again, and confirms nothing once its lease has run out.'
+      ? 'The mesh tries again, and confirms nothing after about ten seconds.'
       : 'The mesh goes on, and tries again.';
     const failures = new Failures({
       location: stores.root.location,
@@ -61,7 +64,7 @@ export class LeasedArchive implements ValidatorArchive {
       takeOver,
       claim,
       signal,
-      isStored: () => this.#archiver.isStored,
+      lastEntry: () => this.#archiver.lastEntry,
       wasBlank: (group) => owner.wasBlank(group),
       attempt: (work) => failures.attempt('leasing', work),
       onChange: () => this.#onLease(),
@@ -69,7 +72,7 @@ export class LeasedArchive implements ValidatorArchive {
   }
 
   get mayConfirm(): boolean {
-    return !this.#isSealed && this.#lease.mayConfirm;
+    return !this.#isSealed && !this.#isFarBehind && this.#lease.mayConfirm;
   }
 
   get role(): ArchiveRole | undefined {
@@ -86,9 +89,9 @@ export class LeasedArchive implements ValidatorArchive {
   }
 
   status(): ArchiveStatus {
-    const { role, head, mayConfirm } = this.#lease;
-    const lacksLease = this.#parts.takeOver === true && !mayConfirm;
-    return { ...this.#archiver.status(), role, writer: head?.terms[0].writer, lacksLease };
+    const { role, head } = this.#lease;
+    const isWaiting = this.#parts.takeOver === true && !this.mayConfirm;
+    return { ...this.#archiver.status(), role, writer: head?.terms[0].writer, isWaiting };
   }
 
   async close(): Promise<QuorateError | undefined> {
@@ -102,7 +105,7 @@ export class LeasedArchive implements ValidatorArchive {
       await delay(clock, retryMs, this.#stopping.signal);
     }
     if (this.#isSealed) await within(clock, Math.max(retryMs, end - clock.now()), this.#lease.release());
-    return undefined;
+    return takeOver && this.role === 'former' ? this.#displaced() : undefined;
   }
 
   stop(): void {
@@ -123,9 +126,11 @@ export class LeasedArchive implements ValidatorArchive {
       if (role !== 'current') this.#reportRole(role);
       else if (takeOver && head !== undefined) owner.onTakenOver(recentWriters(head));
     }
+    const { lagMs } = this.#archiver.status();
+    this.#isFarBehind = takeOver && lagMs > maxLagMs;
     this.#source.replica().release();
     if (!takeOver) return;
-    const canHandOver = isWanted && this.#isAlone && this.#archiver.status().lagMs < handoverLagMs;
+    const canHandOver = isWanted && this.#isAlone && lagMs < handoverLagMs;
     if (role === 'former' || canHandOver) owner.onReplaced();
   }
 
@@ -135,6 +140,12 @@ export class LeasedArchive implements ValidatorArchive {
       role === 'former' ? 'error' : 'warn',
       asMessage(findingOfRole(role, stores.root.location, this.#source.group)),
     );
+  }
+
+  #displaced(): QuorateError {
+    const { location } = this.#parts.stores.root;
+    const message = `Another node took over this mesh while this one did not answer, and may lack its last changes. To look at them, run 'quorate restore --from ${location} --copy --group ${this.#source.group.slice(0, 12)}'.`;
+    return new QuorateError('ARCHIVE_UNAVAILABLE', message, { location, reason: 'replaced' });
   }
 
   #unarchived(): QuorateError {

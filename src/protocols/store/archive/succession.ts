@@ -38,6 +38,12 @@ export async function takeHead<T>(successor: Successor, prepare: (earlier: reado
   }
 }
 
+/** Passes a head that was just taken on to an earlier group, whose own disk has more than the archive. */
+export function passHead(successor: Successor, term: Pick<Term, 'group' | 'writer'>): Promise<void> {
+  const since = Math.floor(successor.clock.wallNow());
+  return amend(successor, (head) => succeeded(head, head.mesh, { ...term, since, isStored: true }));
+}
+
 async function acquire({ object, clock, term, signal }: Successor): Promise<Head> {
   const deadline = clock.now() + handoverMs;
   /** The last beat, when it was first seen, and the latest time at which the store may have got it. */
