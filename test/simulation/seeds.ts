@@ -28,3 +28,6 @@ export const runs = (usually: number): number => (isQuick ? Math.ceil(usually / 
  */
 export const costly = (usually: number): number =>
   tier === 'slow' && process.env['QUORATE_ALL_SEEDS'] !== '1' ? Math.ceil(usually / 3) : usually;
+
+/** The seed of every property test that names none. `npm run soak -- properties` tries others. */
+export const propertySeed = Number(process.env['QUORATE_PROPERTY_SEED'] ?? 1);
