@@ -1,22 +1,29 @@
-import { join, resolve } from 'node:path';
+import { join, relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { find, longest, testFiles, tier } from './test/tiers.ts';
+import { recorder } from './scripts/check/reporter.ts';
+import { recorded, testFiles, tier } from './test/tiers.ts';
 
-/** In a fresh clone vitest knows no durations, and would go by the size of files alone. */
+/** Long files start first, so that no core is idle while one of them ends the run. A file without a record may be long. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const long = new Set(find(longest).map((file) => resolve(import.meta.dirname, file)));
-    const rank = ({ moduleId }: TestSpecification): number => (long.has(resolve(moduleId)) ? 0 : 1);
-    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
+    const seconds = ({ moduleId }: TestSpecification): number =>
+      recorded[relative(import.meta.dirname, moduleId).replaceAll('\\', '/')]?.wall ?? 60;
+    return files.toSorted((a, b) => seconds(b) - seconds(a) || a.moduleId.localeCompare(b.moduleId));
   }
 }
+
+const check = process.env['QUORATE_CHECK'];
+/** Only a test that hangs reaches this limit, even on a slow and busy machine. */
+const timeout = { quick: 120_000, fast: 300_000, slow: 300_000, release: 1_800_000 }[tier ?? 'slow'];
 
 export default defineConfig({
   test: {
     env: {
       // A test's nodes connect only to the addresses that it gives them.
       QUORATE_STATE_DIR: '',
+      // A vitest that a test starts must not write over the records of this one.
+      QUORATE_CHECK: '',
       // The processes that tests start take half as long to load the sources.
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
       // No test needs them, and each process would take a tenth longer to start.
@@ -26,16 +33,15 @@ export default defineConfig({
       MASTRA_OFFLINE: '1',
     },
     include: testFiles(tier),
-    tags: [{ name: 'large', description: 'Takes more than a second, and is left to npm run test:slow.' }],
+    tags: [{ name: 'large', description: 'Takes more than a second, and is left to npm run test:release.' }],
     sequence: { sequencer: LongestFirst },
     setupFiles: ['test/setup.ts'],
-    // Only a test that hangs reaches these limits, even on a slow and busy machine.
-    testTimeout: 300_000,
-    hookTimeout: 300_000,
-    expect: { poll: { timeout: 300_000 } },
-    // Real meshes wait for each other most of the time, so there are more workers than cores.
-    // In the slow tier they also start processes, and other checks run beside them.
-    maxWorkers: tier === 'slow' ? 3 : 4,
+    ...(check && { reporters: ['default', recorder(check)] }),
+    testTimeout: timeout,
+    hookTimeout: timeout,
+    expect: { poll: { timeout } },
+    // Each worker loads the sources anew. Only real meshes, which often wait, gain from more workers than two cores.
+    maxWorkers: tier === 'quick' ? 2 : 3,
     // Files share workers, so each must undo its changes to globals. A worker per file would take a third longer.
     isolate: false,
     // Node.js loads the sources itself. Under Vite's module runner, each use of an imported name calls a getter.

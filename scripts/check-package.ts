@@ -3,7 +3,7 @@
  * types. Then npm installs the tarball in an application, with the versions that it would choose for a user. Programs
  * there import and require every entry point, compile against the types, and are bundled into one file. They run on the
  * oldest and the newest supported Node.js, and get a clear error on an older one. Last, npm installs the package from
- * git, into a project and globally.
+ * git, into a project and globally. That takes minutes, and `--tarball-only` leaves it out.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
@@ -407,6 +407,8 @@ step('with the frameworks, these entry points can be imported and required, and 
   const settings = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--types', 'node', '--module', 'nodenext'];
   compileOurs([...settings, '--target', 'es2024', '--lib', 'es2024,esnext.disposable,dom', 'frameworks.mts']);
 });
+
+if (process.argv.includes('--tarball-only')) process.exit(0);
 
 const repository = join(folder, 'quorate.git');
 function commitFrom(tree: string, path: string): void {

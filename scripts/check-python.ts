@@ -1,4 +1,4 @@
-/** Checks the Python package in python/.venv, which it sets up. `--slow` adds the frameworks, and runs the slow tests. */
+/** Checks the Python package in python/.venv, which it sets up. `--all` adds the frameworks and the slow tests. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ type Command = readonly [string, ...string[]];
 const cwd = join(import.meta.dirname, '../python');
 const venv = join(cwd, '.venv');
 const python = join(venv, process.platform === 'win32' ? 'Scripts/python.exe' : 'bin/python');
-const tier = process.argv.includes('--slow') ? 'slow' : 'quick';
+const tier = process.argv.includes('--all') ? 'slow' : 'quick';
 const env = { ...process.env, PYTHONPATH: join(cwd, 'src') };
 
 const works = ([program, ...args]: Command): boolean => spawnSync(program, args, { cwd }).status === 0;
@@ -48,13 +48,13 @@ if (!existsSync(installed) || readFileSync(installed, 'utf8') !== pins) {
 }
 
 const frameworks = ['langgraph', 'openai_agents'];
+const lint = [['ruff', 'check'], ['ruff', 'format', '--check']];
 const checks = {
   quick: [
-    ['ruff', 'check'],
-    ['ruff', 'format', '--check'],
+...lint,
     ['mypy', ...frameworks.map((name) => `--exclude=${name}`)],
     ['pytest', '-q', '-m', 'not slow', ...frameworks.map((name) => `--ignore=tests/test_${name}.py`)],
   ],
-  slow: [['mypy'], ['pytest', '-q', '-m', 'slow']],
+  slow: [...lint, ['mypy'], ['pytest', '-q']],
 };
 process.exit(checks[tier].map((check) => run([python, '-m', ...check])).every(Boolean) ? 0 : 1);

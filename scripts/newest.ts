@@ -1,5 +1,5 @@
 /**
- * `npm run newest [-- CHECKS]` runs `npm test` with the newest versions that the ranges in package.json allow, and
+ * `npm run newest [-- CHECKS]` runs types and tests with the newest versions that the ranges in package.json allow, and
  * `npm run lowest` with the lowest of `dependencies` and of the frameworks among the peers. Both work on a copy, so the
  * versions installed here stay.
  */
@@ -11,7 +11,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { frameworks as supported } from '../src/integrations/frameworks/versions.ts';
 
 const root = join(import.meta.dirname, '..');
-const leftOut = ['.git', 'dist', 'node_modules', 'package-lock.json'];
+const leftOut = ['dist', 'node_modules', 'package-lock.json'];
 const copy = mkdtempSync(join(tmpdir(), 'quorate-newest-'));
 const npm = (...args: readonly string[]): void => {
   execFileSync('npm', args, { cwd: copy, stdio: 'inherit' });
@@ -34,7 +34,7 @@ try {
   }
   npm('install', '--no-audit', '--no-fund');
   npm('ls', '--depth=0');
-  npm('test', '--', ...checks);
+  npm('test', '--', ...(checks.length > 0 ? checks : ['types', 'page-types', 'tests', 'slow-tests']));
 } finally {
   rmSync(copy, { recursive: true, force: true });
 }

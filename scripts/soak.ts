@@ -4,6 +4,7 @@
  * names its seed, and `--first THAT --seeds 1` repeats it.
  *
  * Other soak tests:
+ * - `properties --rounds 10 [FILE…]` runs the property tests with new seeds (soak-properties.ts).
  * - `pbft --seeds 20000` or `pbft --minutes 60` simulates the agreement protocol without a test runner (soak-pbft.ts).
  * - `operations --seeds 2000` simulates whole hosts that an operator restarts, wipes and restores (soak-operations.ts).
  * - `linearizability --minutes 5` kills, stops and partitions real processes (soak-linearizability.ts).
@@ -23,6 +24,7 @@ const root = join(import.meta.dirname, '..');
 process.env['QUORATE_STATE_DIR'] = '';
 const own = process.argv[2];
 const scripts: Readonly<Record<string, readonly string[]>> = {
+  properties: ['soak-properties.ts'],
   pbft: ['soak-pbft.ts'],
   operations: ['soak-operations.ts'],
   linearizability: ['soak-linearizability.ts'],

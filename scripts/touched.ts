@@ -1,6 +1,7 @@
 /** What a change touches: the files that differ from the last commit, or the last commit itself in a clean tree, and the tests that import them. */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { testFiles } from '../test/tiers.ts';
@@ -13,6 +14,15 @@ export function changedFiles(root: string): string[] {
   const uncommitted = [...git('diff', '--name-only', 'HEAD'), ...git('ls-files', '--others', '--exclude-standard')];
   const changed = uncommitted.length > 0 ? uncommitted : git('diff', '--name-only', 'HEAD~1');
   return changed.filter((file) => existsSync(join(root, file)));
+}
+
+/** Returns a hash of the working tree: its commit, its changes, and its new files. */
+export function fingerprint(cwd: string): string {
+  const ask = (...args: string[]): string => execFileSync('git', args, { cwd, encoding: 'utf8', maxBuffer: 2 ** 28 });
+  const hash = createHash('sha256').update(ask('rev-parse', 'HEAD')).update(ask('diff', '--binary', 'HEAD'));
+  for (const file of ask('ls-files', '-z', '--others', '--exclude-standard').split('\0').filter(Boolean))
+    hash.update(`${file}\0`).update(readFileSync(join(cwd, file)));
+  return hash.digest('hex');
 }
 
 /** Returns the changed tests, and the quick tests that import a changed file, directly or not. Types do not count. */

@@ -1,76 +1,91 @@
 /**
- * The tiers of tests. A test is slow if it starts real processes or connections, simulates a network, or takes more
- * than a second. All others are quick, and so are a few smoke tests of the first two kinds. `npm test` runs the quick
- * ones, and `npm run test:slow` the rest. Vitest alone runs any file that it is given, in full.
+ * Chooses the test files of each tier, from the times in `times.json`. The quick and the slow tier take their pinned
+ * files, and then the cheapest others until their budgets are spent. The release tier has every file.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/**
- * `slow` runs whole files. `large` runs the tests with that tag in the other files. `fast` is for `npm run test:fast`:
- * the seeds of the quick tier, in any file that it names.
- */
-export type Tier = 'fast' | 'quick' | 'slow' | 'large';
+export type Tier = 'quick' | 'slow' | 'release';
 
-/** The tier that this run is limited to. */
-export const tier = (['fast', 'quick', 'slow', 'large'] as const).find((name) => name === process.env['QUORATE_TIER']);
+/** The tier of this run. `fast` has the seeds of the quick tier, in any file that it is given. */
+export const tier = (['fast', 'quick', 'slow', 'release'] as const).find((name) => name === process.env['QUORATE_TIER']);
 
-const slow = [
-  'test/{adversary,mesh,network,process,releases,simulation}/**/*.test.ts',
-  'test/p2p/libp2p/*.test.ts',
-  'test/docs/programs.test.ts',
-  'test/**/*.slow.test.ts',
-];
-
-/** The files in those folders that are quick all the same: one or two cheap ones for each part. */
-export const smoke = [
-  'test/mesh/create-mesh.test.ts',
-  'test/process/cli.test.ts',
-  ...['dialer', 'frames', 'gossip', 'muxer', 'network-key', 'tls'].map((name) => `test/p2p/libp2p/${name}.test.ts`),
-  ...[
-    'agents/mistakes',
-    'agents/sleep',
-    'agents/supervision',
-    'documents',
-    'hybrid/scope',
-    'infrastructure/limiter',
-    'infrastructure/monitors',
-    'membership/joining',
-    'messaging/outcomes',
-    'pbft/simulation',
-    'tasks',
-    'variables/convergence',
-    'whole-mesh',
-    'workflows/spreading',
-  ].map((name) => `test/simulation/${name}.test.ts`),
-];
-
-/** Files that take minutes. They start first, so that no core is idle while one of them ends the run. */
-export const longest = [
-  'test/simulation/operations/*.test.ts',
-  'test/process/{browser,linearizability,poison,repo,runtimes,site,stores,templates}.test.ts',
-  'test/integrations/http/schemathesis.slow.test.ts',
-  'test/simulation/hybrid/reconnect.test.ts',
-  'test/releases/*.test.ts',
-  'test/docs/programs.test.ts',
-];
+export interface Times {
+  /** Processor seconds, with those of child processes. */
+  readonly cpu: number;
+  /** Seconds on the clock. */
+  readonly wall: number;
+}
 
 const root = join(import.meta.dirname, '..');
+
+/** What each file took with its first seed and without its large tests. `npm run test:times` writes it. */
+export const recorded: Readonly<Record<string, Times>> = JSON.parse(readFileSync(join(root, 'test/times.json'), 'utf8'));
+
+/** These files are in their tier whatever they cost. */
+export const pinned = {
+  quick: ['test/docs/{length,links}.test.ts', 'test/tooling/tiers.test.ts'],
+  slow: ['test/**/stored-{log,rows,files,releases.slow}.test.ts', 'test/releases/rolling-upgrade.test.ts'],
+};
+
+/** These files install packages or build releases before the last. A cache would hide that cost from the records. */
+const onlyForRelease = [
+  'test/releases/**/*.test.ts',
+  'test/process/{repo,runtimes,templates}.test.ts',
+  'test/integrations/http/schemathesis.slow.test.ts',
+];
+
+export interface Budget {
+  readonly seconds: number;
+  /** The cost of a file without a record. It is low enough for a new file to be chosen. */
+  readonly assumed: number;
+}
+
+/** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
+export const budgets = {
+  quick: { seconds: 90, assumed: 0.1 },
+  unit: { seconds: 500, assumed: 2 },
+  simulation: { seconds: 600, assumed: 8 },
+  system: { seconds: 400, assumed: 4 },
+} satisfies Record<string, Budget>;
 
 /** Returns the files that match, as paths from the root of the project. */
 export const find = (patterns: readonly string[]): string[] =>
   globSync(patterns, { cwd: root }).map((file) => file.replaceAll('\\', '/'));
 
-const has = (file: string, text: RegExp): boolean => text.test(readFileSync(join(root, file), 'utf8'));
+export const contains = (file: string, text: RegExp): boolean => text.test(readFileSync(join(root, file), 'utf8'));
 
-/** Returns the test files that have tests of `wanted`, or all test files. */
-export function testFiles(wanted?: Tier): string[] {
+function kindOf(file: string): 'unit' | 'simulation' | 'system' {
+  if (file.startsWith('test/simulation/')) return 'simulation';
+  return /^test\/(adversary|mesh|network|process|p2p\/libp2p)\/|\.slow\.test\.ts$/.test(file) ? 'system' : 'unit';
+}
+
+/** Returns the cheapest files that fit the budget together. Files of equal cost are taken in the given order. */
+export function cheapest(files: readonly string[], { seconds, assumed }: Budget, times = recorded): string[] {
+  const costOf = (file: string): number => {
+    const { cpu, wall } = times[file] ?? { cpu: assumed, wall: 0 };
+    // A file that waits still occupies a worker. Only a part of that time counts, because a busy machine inflates it.
+    return Math.max(cpu, wall / 4);
+  };
+  let spent = 0;
+  return files
+    .toSorted((a, b) => costOf(a) - costOf(b))
+    .filter((file) => {
+      spent += costOf(file);
+      return spent <= seconds;
+    });
+}
+
+/** Returns the test files of a tier, or all test files. No file is both quick and slow. */
+export function testFiles(wanted?: typeof tier): string[] {
   const all = find(['test/**/*.test.ts']).sort();
-  const onlySlow = new Set(find(slow)).difference(new Set(smoke));
-  // The quick tier tries only the first seed, and a part of a property's cases.
-  const isSlow = (file: string): boolean => onlySlow.has(file) || has(file, /\/seeds\.ts';/);
-  if (wanted === 'quick') return all.filter((file) => !onlySlow.has(file));
-  if (wanted === 'slow') return all.filter(isSlow);
-  // `forMeshes` gives the tag to its suite on real connections.
-  return wanted === 'large' ? all.filter((file) => !isSlow(file) && has(file, /\['large'\]|\bforMeshes\(/)) : all;
+  if (wanted !== 'quick' && wanted !== 'slow') return all;
+  const placed = new Set(find([...pinned.quick, ...pinned.slow, ...onlyForRelease]));
+  const open = all.filter((file) => !placed.has(file));
+  // The quick tier needs only Node.js, so it takes no file that may start another program.
+  const units = open.filter((file) => kindOf(file) === 'unit' && !contains(file, /node:child_process|cross-spawn/));
+  const quick = cheapest(units, budgets.quick);
+  if (wanted === 'quick') return [...find(pinned.quick), ...quick].sort();
+  const byKind = Map.groupBy(new Set(open).difference(new Set(quick)), kindOf);
+  return [...find(pinned.slow), ...[...byKind].flatMap(([kind, files]) => cheapest(files, budgets[kind]))].sort();
 }

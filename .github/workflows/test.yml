@@ -15,7 +15,7 @@ concurrency:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     # .ci/run installs Debian's packages. The tests make network namespaces and mount small disks.
     container:
       image: node:24-bookworm
@@ -27,6 +27,12 @@ jobs:
           persist-credentials: false
       - name: Let git use a checkout that belongs to the runner's user
         run: git config --system --add safe.directory '*'
+      - name: Install micromamba, with which .ci/run fetches SeaweedFS
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
       - run: .ci/run
 
   laptops:
