@@ -48,10 +48,13 @@ if (!existsSync(installed) || readFileSync(installed, 'utf8') !== pins) {
 }
 
 const frameworks = ['langgraph', 'openai_agents'];
-const lint = [['ruff', 'check'], ['ruff', 'format', '--check']];
+const lint = [
+  ['ruff', 'check'],
+  ['ruff', 'format', '--check'],
+];
 const checks = {
   quick: [
-...lint,
+    ...lint,
     ['mypy', ...frameworks.map((name) => `--exclude=${name}`)],
     ['pytest', '-q', '-m', 'not slow', ...frameworks.map((name) => `--ignore=tests/test_${name}.py`)],
   ],

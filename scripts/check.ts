@@ -51,7 +51,11 @@ async function choose(): Promise<readonly Check[]> {
   if (values.fast) return checksOfChange();
   if (values.times) return positionals.length > 0 ? [{ ...testsIn(positionals), needs: [named('build')] }] : [];
   const all = positionals.length > 0 ? positionals.map(named) : checks[tier];
-  const [n = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(values.part ?? '1/1')?.slice(1).map(Number) ?? [];
+  const [n = 0, count = 0] =
+    /^(\d+)\/(\d+)$/
+      .exec(values.part ?? '1/1')
+      ?.slice(1)
+      .map(Number) ?? [];
   if (n < 1 || n > count) refuse(`There is no part '${values.part}'. For the second of three, write --part 2/3.`);
   return partOf(all, n, count);
 }

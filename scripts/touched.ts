@@ -19,7 +19,9 @@ export function changedFiles(root: string): string[] {
 /** Returns a hash of the working tree: its commit, its changes, and its new files. */
 export function fingerprint(cwd: string): string {
   const ask = (...args: string[]): string => execFileSync('git', args, { cwd, encoding: 'utf8', maxBuffer: 2 ** 28 });
-  const hash = createHash('sha256').update(ask('rev-parse', 'HEAD')).update(ask('diff', '--binary', 'HEAD'));
+  const hash = createHash('sha256')
+    .update(ask('rev-parse', 'HEAD'))
+    .update(ask('diff', '--binary', 'HEAD'));
   for (const file of ask('ls-files', '-z', '--others', '--exclude-standard').split('\0').filter(Boolean))
     hash.update(`${file}\0`).update(readFileSync(join(cwd, file)));
   return hash.digest('hex');

@@ -8,7 +8,9 @@ import { join } from 'node:path';
 export type Tier = 'quick' | 'slow' | 'release';
 
 /** The tier of this run. `fast` has the seeds of the quick tier, in any file that it is given. */
-export const tier = (['fast', 'quick', 'slow', 'release'] as const).find((name) => name === process.env['QUORATE_TIER']);
+export const tier = (['fast', 'quick', 'slow', 'release'] as const).find(
+  (name) => name === process.env['QUORATE_TIER'],
+);
 
 export interface Times {
   /** Processor seconds, with those of child processes. */
@@ -20,12 +22,25 @@ export interface Times {
 const root = join(import.meta.dirname, '..');
 
 /** What each file took with its first seed and without its large tests. `npm run test:times` writes it. */
-export const recorded: Readonly<Record<string, Times>> = JSON.parse(readFileSync(join(root, 'test/times.json'), 'utf8'));
+export const recorded: Readonly<Record<string, Times>> = JSON.parse(
+  readFileSync(join(root, 'test/times.json'), 'utf8'),
+);
 
 /** These files are in their tier whatever they cost. */
 export const pinned = {
-  quick: ['test/docs/{length,links}.test.ts', 'test/tooling/tiers.test.ts'],
-  slow: ['test/**/stored-{log,rows,files,releases.slow}.test.ts', 'test/releases/rolling-upgrade.test.ts'],
+  quick: [
+    'test/docs/{length,links}.test.ts',
+    'test/mesh/messaging.test.ts',
+    'test/process/cluster-workers.test.ts',
+    'test/simulation/workflows/spreading.test.ts',
+  ],
+  slow: [
+    'test/**/stored-{log,rows,files,releases.slow}.test.ts',
+    'test/releases/rolling-upgrade.test.ts',
+    'test/deprecated/released-surface.test.ts',
+    'test/process/{cli,workflows}.test.ts',
+    'test/simulation/{whole-mesh,pbft/simulation}.test.ts',
+  ],
 };
 
 /** These files install packages or build releases before the last. A cache would hide that cost from the records. */
@@ -43,7 +58,7 @@ export interface Budget {
 
 /** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
 export const budgets = {
-  quick: { seconds: 90, assumed: 0.1 },
+  quick: { seconds: 60, assumed: 0.1 },
   unit: { seconds: 500, assumed: 2 },
   simulation: { seconds: 600, assumed: 8 },
   system: { seconds: 400, assumed: 4 },

@@ -19,8 +19,7 @@ export function seeds(usually: number, known: readonly number[] = []): number[] 
 }
 
 /** Chooses the size of a simulation: full in the release tier and in `npm run soak`, and otherwise small. */
-export const size = (small: number, full: number): number =>
-  isFull || isSoak ? full : small;
+export const size = (small: number, full: number): number => (isFull || isSoak ? full : small);
 
 /** How many cases a costly property test tries: a fifth of `usually` in the quick and the slow tier. */
 export const runs = (usually: number): number => (isBrief ? Math.ceil(usually / 5) : usually);
@@ -29,7 +28,8 @@ export const runs = (usually: number): number => (isBrief ? Math.ceil(usually / 
  * Marks a number of seeds or cases that takes long: `seeds(costly(20))`. Vitest alone tries a third of it, unless
  * `QUORATE_ALL_SEEDS=1` is set. In a tier, `seeds` and `runs` decide.
  */
-export const costly = (usually: number): number => (tier !== undefined || isFull || isSoak ? usually : Math.ceil(usually / 3));
+export const costly = (usually: number): number =>
+  tier !== undefined || isFull || isSoak ? usually : Math.ceil(usually / 3);
 
 /** The seed of every property test that names none. `npm run soak -- properties` tries others. */
 export const propertySeed = Number(process.env['QUORATE_PROPERTY_SEED'] ?? 1);

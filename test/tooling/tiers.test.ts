@@ -1,39 +1,48 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { testsOf } from '../../scripts/touched.ts';
-import { find, longest, smoke, testFiles } from '../tiers.ts';
+import { cheapest, find, pinned, testFiles } from '../tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
 
 describe('the tiers', () => {
-  it('hold every test file between them', () => {
-    expect([...new Set([...testFiles('quick'), ...testFiles('slow')])].sort()).toEqual(testFiles());
-    expect(testFiles()).toContain('test/tooling/tiers.test.ts');
+  const [quick, slow] = [testFiles('quick'), testFiles('slow')];
+
+  it('have every file in a release, and none twice in continuous integration', () => {
+    expect(testFiles('release')).toEqual(find(['test/**/*.test.ts']).sort());
+    expect(new Set([...quick, ...slow]).size).toBe(quick.length + slow.length);
   });
 
-  it('have real processes and simulations in the slow one, but for smoke tests', () => {
-    expect(testFiles('quick')).toEqual(expect.arrayContaining(smoke));
-    expect(testFiles('quick')).not.toContain('test/process/site.test.ts');
-    expect(testFiles('quick')).not.toContain('test/simulation/operations/operations.test.ts');
-    expect(testFiles('slow')).toContain('test/simulation/tasks.test.ts');
-    expect(testFiles('slow')).not.toContain('test/base/runtime/backoff.test.ts');
+  it('pin only files that exist', () => {
+    expect([...pinned.quick, ...pinned.slow].filter((pattern) => find([pattern]).length === 0)).toEqual([]);
   });
 
-  it('run the large tests of a file once', () => {
-    expect(testFiles('large')).toEqual(
-      expect.arrayContaining(['test/storage/chunk-file.test.ts', 'test/contract/workflows.test.ts']),
-    );
-    expect(new Set(testFiles('large')).intersection(new Set(testFiles('slow')))).toEqual(new Set());
+  it('have a quick test of every area of the source', () => {
+    const mirrors = find(['src/*', 'src/protocols/*']).map((area) => `${area.replace('src', 'test')}/`);
+    const tested = testFiles().filter((file) => !file.endsWith('.slow.test.ts'));
+    const areasOf = (files: string[]) => mirrors.filter((area) => files.some((file) => file.startsWith(area)));
+    expect(areasOf(quick)).toEqual(areasOf(tested));
+    expect(areasOf(quick)).toContain('test/protocols/pbft/');
   });
 
-  it('name only files that exist as the longest', () => {
-    expect(longest.filter((pattern) => find([pattern]).length === 0)).toEqual([]);
+  it('spend a budget on the cheapest files, counting waits and new files', () => {
+    const times = { busy: { cpu: 5, wall: 5 }, waits: { cpu: 0, wall: 40 }, cheap: { cpu: 1, wall: 1 } };
+    const within = (seconds: number) => cheapest(['busy', 'waits', 'new', 'cheap'], { seconds, assumed: 2 }, times);
+    expect(within(7)).toEqual(['cheap', 'new']);
+    expect(within(8)).toEqual(['cheap', 'new', 'busy']);
+    expect(within(18)).toEqual(['cheap', 'new', 'busy', 'waits']);
+  });
+
+  it('give property tests the same cases in every run', () => {
+    expect(fc.sample(fc.uuid(), 3)).toEqual(fc.sample(fc.uuid(), 3));
   });
 
   it.each([
     [{ QUORATE_TIER: 'quick' }, [1, 3, 77], [1]],
-    [{ QUORATE_TIER: 'slow' }, [1, 2, 3, 4, 77], [1]],
+    [{ QUORATE_TIER: 'slow' }, [1, 3, 77], [1]],
+    [{ QUORATE_TIER: 'release', QUORATE_ALL_SEEDS: '1' }, [1, 2, 3, 4, 77], [1]],
     [{}, [1, 2, 3, 4, 77], [1]],
     [{ QUORATE_SEEDS: '2', QUORATE_FIRST_SEED: '9' }, [9, 10], [9, 10]],
   ])('divide the seeds: %o', (env, ofFour, ofOne) => {
@@ -44,9 +53,9 @@ describe('the tiers', () => {
   });
 
   it.each([
-    [{ QUORATE_TIER: 'slow' }, '1,2,77'],
+    [{ QUORATE_TIER: 'slow' }, '1,77'],
     [{ QUORATE_TIER: 'slow', QUORATE_ALL_SEEDS: '1' }, '1,2,3,4,77'],
-    [{}, '1,2,3,4,77'],
+    [{}, '1,2,77'],
   ])('try fewer of the costly seeds, and all known ones: %o', (env, expected) => {
     const file = join(root, 'test/simulation', 'seeds.ts');
     const program = 'const { costly, seeds } = require(process.argv[1]); seeds(costly(4), [77]).join()';
@@ -57,7 +66,9 @@ describe('the tiers', () => {
 describe('the tests of a change', () => {
   it('are the quick ones that import it, however indirectly', async () => {
     const tests = await testsOf(root, ['src/node/mesh.ts']);
-    expect(tests).toEqual(expect.arrayContaining(['test/node/mesh-start.test.ts', 'test/simulation/tasks.test.ts']));
+    expect(tests).toEqual(
+      expect.arrayContaining(['test/mesh/messaging.test.ts', 'test/simulation/workflows/spreading.test.ts']),
+    );
     expect(tests).not.toContain('test/base/runtime/backoff.test.ts');
     expect(tests).not.toContain('test/mesh/hybrid.test.ts');
   });
