@@ -32,13 +32,15 @@ export const pinned = {
     'test/docs/{length,links}.test.ts',
     'test/mesh/messaging.test.ts',
     'test/process/cluster-workers.test.ts',
-    'test/simulation/workflows/spreading.test.ts',
+    'test/simulation/agents/mistakes.test.ts',
+    'test/{client/patience,contract/agents,contract/workflows,deprecated/aliases,testing/simulated-mesh}.test.ts',
   ],
   slow: [
     'test/**/stored-{log,rows,files,releases.slow}.test.ts',
     'test/releases/rolling-upgrade.test.ts',
     'test/deprecated/released-surface.test.ts',
     'test/process/{cli,workflows}.test.ts',
+    'test/tooling/{checks,tiers}.test.ts',
     'test/simulation/{whole-mesh,pbft/simulation}.test.ts',
   ],
 };
@@ -52,13 +54,13 @@ const onlyForRelease = [
 
 export interface Budget {
   readonly seconds: number;
-  /** The cost of a file without a record. It is low enough for a new file to be chosen. */
+  /** The cost of a file without a record. The quick tier has no room for a guess, so a new file begins in the slow one. */
   readonly assumed: number;
 }
 
 /** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
 export const budgets = {
-  quick: { seconds: 60, assumed: 0.1 },
+  quick: { seconds: 60, assumed: Infinity },
   unit: { seconds: 500, assumed: 2 },
   simulation: { seconds: 600, assumed: 8 },
   system: { seconds: 400, assumed: 4 },
@@ -98,7 +100,9 @@ export function testFiles(wanted?: typeof tier): string[] {
   const placed = new Set(find([...pinned.quick, ...pinned.slow, ...onlyForRelease]));
   const open = all.filter((file) => !placed.has(file));
   // The quick tier needs only Node.js, so it takes no file that may start another program.
-  const units = open.filter((file) => kindOf(file) === 'unit' && !contains(file, /node:child_process|cross-spawn/));
+  const units = open.filter(
+    (file) => kindOf(file) === 'unit' && !contains(file, /node:child_process|cross-spawn|\/releases\//),
+  );
   const quick = cheapest(units, budgets.quick);
   if (wanted === 'quick') return [...find(pinned.quick), ...quick].sort();
   const byKind = Map.groupBy(new Set(open).difference(new Set(quick)), kindOf);

@@ -67,7 +67,7 @@ describe('the tests of a change', () => {
   it('are the quick ones that import it, however indirectly', async () => {
     const tests = await testsOf(root, ['src/node/mesh.ts']);
     expect(tests).toEqual(
-      expect.arrayContaining(['test/mesh/messaging.test.ts', 'test/simulation/workflows/spreading.test.ts']),
+      expect.arrayContaining(['test/contract/agents.test.ts', 'test/simulation/agents/mistakes.test.ts']),
     );
     expect(tests).not.toContain('test/base/runtime/backoff.test.ts');
     expect(tests).not.toContain('test/mesh/hybrid.test.ts');
