@@ -45,9 +45,10 @@ export const pinned = {
   ],
 };
 
-/** These files install packages or build releases before the last. A cache would hide that cost from the records. */
+/** These files take minutes, or install packages or earlier releases, a cost that a cache hides from the records. */
 const onlyForRelease = [
   'test/releases/**/*.test.ts',
+  'test/simulation/{operations/operations,hybrid/reconnect}.test.ts',
   'test/process/{repo,runtimes,templates}.test.ts',
   'test/integrations/http/schemathesis.slow.test.ts',
 ];
