@@ -2,6 +2,7 @@
 
 import { whenSettled } from '../base/catching.ts';
 import { printable } from '../base/reporting/printable.ts';
+import { backoffDelay } from '../base/runtime/backoff.ts';
 import type { Overview } from '../control/overview/overview.ts';
 
 export type LinkState = 'opening' | 'open' | 'lost' | 'refused';
@@ -126,10 +127,10 @@ export function follow(onParts: (parts: Partial<Overview>) => void, onState: (st
   let looking: AbortController | undefined;
   let timer: number | undefined;
   const run = async ({ signal }: AbortController): Promise<void> => {
-    for (let pauseMs = 500; !signal.aborted; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
+    for (let retries = 0; !signal.aborted; retries++) {
       try {
         for await (const parts of ask<Partial<Overview>>('top', {}, signal)) {
-          pauseMs = 500;
+          retries = 0;
           onState('open');
           onParts(parts);
         }
@@ -137,7 +138,7 @@ export function follow(onParts: (parts: Partial<Overview>) => void, onState: (st
         if (signal.aborted) return;
         onState(error instanceof AskError && error.code === 'TOKEN' ? 'refused' : 'lost');
       }
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await new Promise((resolve) => setTimeout(resolve, backoffDelay(retries, 500, longestPauseMs)));
     }
   };
   const begin = (): void => {

@@ -1,5 +1,7 @@
 /** A page stays open for days, and has no loop of its own in which to try again. */
+
 import { isQuorateError } from '../base/errors.ts';
+import { backoffDelay } from '../base/runtime/backoff.ts';
 
 const passing: readonly unknown[] = [
   'NOT_DELIVERED',
@@ -24,13 +26,13 @@ export async function retrying<T>(
   work: () => Promise<T>,
   onError?: (error: unknown) => void,
 ): Promise<T> {
-  for (let ms = 100; ; ms = Math.min(2 * ms, 5_000)) {
+  for (let retries = 0; ; retries++) {
     try {
       return await work();
     } catch (error) {
       if (signal.aborted || !mayPass(error)) throw error;
       onError?.(error);
-      await new Promise((resolve) => setTimeout(resolve, ms * (0.5 + Math.random())));
+      await new Promise((resolve) => setTimeout(resolve, backoffDelay(retries, 100, 5_000) * (0.5 + Math.random())));
       if (signal.aborted) throw error;
     }
   }

@@ -9,6 +9,7 @@ import { setTimeout as realPause } from 'node:timers/promises';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { backoffDelay } from '../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
@@ -330,7 +331,7 @@ class Simulation implements SimulatedMesh {
 /** A lost packet is sent again after 200 ms, then after twice as long each time (Linux). */
 function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   let delayMs = minMs + rng.float() * (maxMs - minMs);
-  for (let waitMs = 200; rng.float() < loss; waitMs *= 2) delayMs += waitMs;
+  for (let retries = 0; rng.float() < loss; retries++) delayMs += backoffDelay(retries, 200);
   return delayMs;
 }
 

@@ -3,6 +3,7 @@
 import { isOneOf } from '../../base/catching.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -49,7 +50,7 @@ const noInput =
   'its input is on no node that can be reached now. It starts by itself when one of them is back, or when you stop it and start it again.';
 
 /** The first pauses are short: the validators hear of a killed holder at about the same time as this node. Milliseconds. */
-export const pauseAfter = (tries: number): number => Math.min(1_000, 25 * 1.5 ** tries);
+export const pauseAfter = (tries: number): number => backoffDelay(tries, 25, 1_000, 1.5);
 
 export class RunStates {
   readonly #parts: RunStatesParts;

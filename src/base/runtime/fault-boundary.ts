@@ -8,6 +8,7 @@
  */
 
 import { messageOf } from '../errors.ts';
+import { backoffDelay } from './backoff.ts';
 import type { Clock, Timer } from './clock.ts';
 import { isThenable } from './emitter.ts';
 
@@ -111,6 +112,6 @@ export class FaultBoundary {
     failing.at = now;
     this.#failing.set(part, failing);
     this.#onFailure(part, error, failing.failures);
-    return Math.min(longestPauseMs, firstPauseMs * 2 ** (failing.failures - 1));
+    return backoffDelay(failing.failures - 1, firstPauseMs, longestPauseMs);
   }
 }

@@ -1,6 +1,8 @@
 /** Calls an agent for one message of a task, and writes what it says to the task's log. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { redacted } from '../../control/access/redact.ts';
 import type { Mesh } from '../../index.ts';
 import { onlyMethodOf, targetOf } from './card.ts';
@@ -57,7 +59,7 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
   const { agent, event } = turn;
   const { subject } = event;
   const deadline = performance.now() + retryForMs;
-  for (let pauseMs = 50; !signal.aborted; pauseMs = Math.min(2 * pauseMs, 1_000)) {
+  for (let retries = 0; !signal.aborted; retries++) {
     try {
       const record = mesh.registry.resolve(targetOf(agent));
       // A grant was checked for exactly the method of the event.
@@ -78,7 +80,7 @@ async function callAgent(mesh: AgentCaller, turn: Turn, outputs: Outputs, signal
       if (isLost(error)) return outputs.flush();
       if (!isPassing(error) || performance.now() > deadline)
         return outputs.end(endingOf(subject === undefined ? error : redacted(error)));
-      await sleep(pauseMs, undefined, { ref: false });
+      await sleep(backoffDelay(retries, 50, 1_000), undefined, { ref: false });
     }
   }
   return signal.aborted ? outputs.drop() : outputs.end({ type: 'status', state: 'COMPLETED' });

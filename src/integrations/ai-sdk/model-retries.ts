@@ -2,8 +2,10 @@
  * Retries of a model call, by the rules of the SDK. Each attempt is a step and each pause a `flow.sleep`, because a
  * replay would sit through the SDK's own timers again.
  */
+
 import { RetryError } from 'ai';
 import { messageOf } from '../../base/errors.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import { type Flow, QuorateError } from '../../index.ts';
 import { statusOf, toldPauseMs } from './provider-errors.ts';
@@ -45,7 +47,7 @@ export async function withRetries<T>(
         const message = `The model call failed ${errors.length} times, at last with: ${messageOf(error)}`;
         throw new RetryError({ message, reason: 'maxRetriesExceeded', errors });
       }
-      const backoffMs = Math.min(firstPauseMs * 2 ** (errors.length - 1), longestBackoffMs);
+      const backoffMs = backoffDelay(errors.length - 1, firstPauseMs, longestBackoffMs);
       await flow.sleep(Math.min(toldPauseMs(error, flow.now) ?? backoffMs, longestPauseMs), { signal });
     }
   }

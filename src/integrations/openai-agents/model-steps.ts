@@ -4,6 +4,7 @@
  * The SDK retries no stream that has had an event, because its readers cannot give back what they have read. So one
  * that breaks off is retried here, in a replay of the run: the code then sees nothing of the failed attempt.
  */
+
 import {
   type Model,
   type ModelRequest,
@@ -13,6 +14,7 @@ import {
   type StreamEvent,
   Usage,
 } from '@openai/agents';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import type { StepContext } from '../../index.ts';
 import { Live, signalOf } from '../flow-steps.ts';
@@ -116,7 +118,7 @@ class ModelCalls implements Model {
       maxDelayMs = defaultBackoff.maxDelayMs,
     } = retry?.backoff ?? {};
     try {
-      await this.#steps.flow.sleep(Math.min(initialDelayMs * multiplier ** retries, maxDelayMs), { signal });
+      await this.#steps.flow.sleep(backoffDelay(retries, initialDelayMs, maxDelayMs, multiplier), { signal });
     } catch (error) {
       const reason = fieldOf(error, 'cause');
       throw isTimeout(reason) ? stored.restore(reason as Error) : error;

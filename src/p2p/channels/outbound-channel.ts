@@ -7,6 +7,7 @@
 
 import { isOneOf } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import type { Channel, Network } from '../network.ts';
@@ -78,7 +79,7 @@ export class OutboundChannel {
   #channel: Channel | undefined;
   #opening: AbortController | undefined;
   #pause: Timer | undefined;
-  #pauseMs = firstPauseMs;
+  #retries = 0;
   #congested = false;
   #queue = new Set<Queued>();
   #queuedBytes = 0;
@@ -119,7 +120,7 @@ export class OutboundChannel {
   use(channel: Channel): void {
     this.#channel = channel;
     this.#congested = false;
-    this.#pauseMs = firstPauseMs;
+    this.#retries = 0;
     channel.listen({
       onFrame: (frame) => this.#options.onFrame(frame, channel),
       onClose: (error) => this.#onClose(channel, error),
@@ -183,11 +184,10 @@ export class OutboundChannel {
   }
 
   #startPause(): void {
-    this.#pause = this.#options.clock.after(this.#pauseMs, () => {
+    this.#pause = this.#options.clock.after(backoffDelay(this.#retries++, firstPauseMs, lastPauseMs), () => {
       this.#pause = undefined;
       if (this.#queue.size > 0) this.open();
     });
-    this.#pauseMs = Math.min(this.#pauseMs * 2, lastPauseMs);
   }
 
   #onClose(channel: Channel, error: Error | undefined): void {

@@ -12,6 +12,7 @@
 
 import { keepNewest } from '../../base/collections/newest.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Allowance, Allowances } from './allowance.ts';
 
@@ -52,8 +53,8 @@ export class DialBackoff {
     const now = this.#clock.now();
     if (now < there.retryAt) return false;
     there.failures += 1;
-    const backoffMs = firstBackoffMs * 2 ** (there.failures - freeDials);
-    if (there.failures >= freeDials) there.retryAt = now + Math.min(maxBackoffMs, backoffMs);
+    const backoffMs = backoffDelay(there.failures - freeDials, firstBackoffMs, maxBackoffMs);
+    if (there.failures >= freeDials) there.retryAt = now + backoffMs;
     return true;
   }
 

@@ -4,7 +4,9 @@
  * continues. Broadcasts travel separately from the ordered frames and may be reordered, because gossip uses several
  * hops and streams.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { Admission, type AdmissionPort } from '../admission/admission.ts';
 import type { Hello } from '../admission/handshake.ts';
 import type { ConnectedNode, Medium } from './medium.ts';
@@ -120,7 +122,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
 /** Returns TCP's next retransmission time. As on Linux, the interval starts at 0.2 s and doubles up to two minutes. */
 function nextAttemptAt(firstAt: number, now: number): number {
   let at = firstAt;
-  for (let waitMs = 200; at < now; waitMs = Math.min(120_000, 2 * waitMs)) at += waitMs;
+  for (let retries = 0; at < now; retries++) at += backoffDelay(retries, 200, 120_000);
   return at;
 }
 

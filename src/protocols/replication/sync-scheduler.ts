@@ -7,6 +7,7 @@
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 
 /** The most exchanges in flight. An estimate: if one hangs until its timeout, two others can continue. */
@@ -94,7 +95,7 @@ export class SyncScheduler {
   }
 
   #arm(peer: NodeId, state: PeerState): void {
-    const relaxed = Math.min(maxIntervalMs, relaxedIntervalMs * 2 ** state.fruitless);
+    const relaxed = backoffDelay(state.fruitless, relaxedIntervalMs, maxIntervalMs);
     const interval = state.wanted === 'urgent' ? urgentIntervalMs : relaxed;
     const wait = state.lastStart + interval - this.#clock.now();
     state.timer?.cancel();

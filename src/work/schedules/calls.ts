@@ -2,11 +2,13 @@
  * Makes the calls that schedules owe to agents. Each is a task, which gives it a lease, retries and an outcome. A node
  * works on a queue of them only while that has open tasks, so a mesh without such calls sends nothing.
  */
+
 import * as v from 'valibot';
 import { runIdOf } from '../../base/access/owned-ids.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
@@ -228,7 +230,7 @@ export class AgentCaller {
     const { client, clock } = this.#parts.store;
     const query = { kind: 'schedules.get', name: alarmsPrefix + (tickOf(key)?.schedule ?? '') };
     const alarm = parseReply(foundSchedule, accepted(await client.query(query)));
-    const againAt = clock.wallNow() + Math.min(maxBackoffMs, callBackoffMs * 2 ** failures);
+    const againAt = clock.wallNow() + backoffDelay(failures, callBackoffMs, maxBackoffMs);
     return alarm?.definition.overlap === 'skip' && alarm.next !== undefined && alarm.next <= againAt;
   }
 }

@@ -7,6 +7,7 @@ import type * as Y from 'yjs';
 import { whenSettled } from '../../../base/catching.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { GuardedDocument } from '../../../crdt/documents/guarded-document.ts';
@@ -238,7 +239,7 @@ export class DocumentStore {
     if (this.#failure === undefined) {
       this.#parts.log('error', `Changes of documents are kept in memory until they can be saved. ${why}`, {});
     }
-    const pauseMs = Math.min(this.#failure === undefined ? retryMs.first : 2 * this.#failure.pauseMs, retryMs.most);
+    const pauseMs = this.#failure === undefined ? retryMs.first : backoffDelay(1, this.#failure.pauseMs, retryMs.most);
     this.#failure = { why, pauseMs };
     if (this.#closing === undefined) this.#alarm.set(this.#parts.clock.now() + pauseMs);
   }

@@ -1,3 +1,4 @@
+import { backoffDelay } from '../../../base/runtime/backoff.ts';
 /**
  * The breaker of a single node, which opens on that node's own failures. With scope `node` it is the only breaker.
  * In a wider scope it stops calls to an agent that fails only for this node.
@@ -11,7 +12,7 @@ export interface RecoveryOptions {
 }
 
 export function recoveryMs(round: number, { recoveryTimeMs, maxRecoveryTimeMs }: RecoveryOptions): number {
-  return Math.min(recoveryTimeMs * 2 ** Math.min(round, 64), maxRecoveryTimeMs);
+  return backoffDelay(Math.min(round, 64), recoveryTimeMs, maxRecoveryTimeMs);
 }
 
 /** Returns how long a half-open breaker may go without calls before it resets. */
