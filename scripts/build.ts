@@ -1,8 +1,9 @@
 /**
  * `npm run build` writes dist/ for publishing (see decision record 27). Our own code is bundled, in chunks that are
  * loaded on demand, and imports its packages by name. Only the dashboard and the ready-made files for pages contain
- * packages. The compiler emits the types, one file for each source file.
+ * packages. The compiler emits the types, one file for each source file that the types of an entry point reach.
  */
+
 import { execSync } from 'node:child_process';
 import {
   existsSync,
@@ -23,6 +24,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { oldestNode } from '../src/base/version.ts';
 import { checkedFrameworks } from './checked-frameworks.ts';
+import { unreachedDeclarations } from './declarations.ts';
 import { billOfMaterials } from './supply-chain.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -319,4 +321,5 @@ if (import.meta.main) {
   const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
   // In a shell, because on Windows it is tsc.cmd. Checking would take as long again, and is left to `npm test`.
   execSync('tsc -p tsconfig.build.json --noCheck', { cwd: root, env: { ...process.env, PATH }, stdio: 'inherit' });
+  for (const file of unreachedDeclarations(root)) rmSync(file);
 }

@@ -5,6 +5,7 @@
  * oldest and the newest supported Node.js, and get a clear error on an older one. Last, npm installs the package from
  * git, into a project and globally. That takes minutes, and `--tarball-only` leaves it out.
  */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -26,6 +27,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
 import { withoutSlowness } from '../test/slowness.ts';
+import { unreachedDeclarations } from './declarations.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -115,6 +117,16 @@ step('`npm ls` shows the packages, as does the lock file that `npm audit` reads,
     .flatMap((file): string[] => JSON.parse(readFileSync(join(installed, file), 'utf8')).sources);
   const copied = sources.find((source) => source.includes('node_modules'));
   if (sources.length === 0 || copied !== undefined) throw new Error(`The source maps name ${copied ?? 'nothing'}`);
+});
+
+step('has only the declarations that an entry point reaches, each with its map, and none needs valibot', () => {
+  const [unreached] = unreachedDeclarations(installed);
+  if (unreached !== undefined) throw new Error(`No entry point reaches ${unreached}`);
+  for (const file of filesOf(installed).filter((name) => name.startsWith('dist') && name.endsWith('.d.ts'))) {
+    if (!existsSync(join(installed, `${file}.map`))) throw new Error(`${file} has no map`);
+    if (/(from |import\()['"]valibot['"]/.test(readFileSync(join(installed, file), 'utf8')))
+      throw new Error(`${file} imports valibot. Move the public types to a file without schemas.`);
+  }
 });
 
 /** Runs a program in an application. Warnings are a fault too: a user can do nothing about them. */
