@@ -15,10 +15,8 @@ test('waits double up to the maximum, with jitter, and start again after a succe
   expect(backoff.next(15_000)).toBeGreaterThanOrEqual(11_250);
 });
 
-describe('backoffDelay', () => {
-  it('grows by its factor, and stays at its maximum even when the power overflows', () => {
-    expect([0, 1, 2, 3, 5_000].map((retries) => backoffDelay(retries, 100, 500))).toEqual([100, 200, 400, 500, 500]);
-    expect(backoffDelay(2, 100, 500, 1.5)).toBe(225);
-    expect(backoffDelay(20, 1)).toBe(1_048_576);
-  });
+test('a delay grows by its factor, and stays at its maximum even when the power overflows', () => {
+  expect([0, 1, 2, 3, 5_000].map((retries) => backoffDelay(retries, 100, 500))).toEqual([100, 200, 400, 500, 500]);
+  expect(backoffDelay(2, 100, 500, 1.5)).toBe(225);
+  expect(backoffDelay(20, 1)).toBe(1_048_576);
 });
