@@ -2,6 +2,7 @@
 import type { UIMessageChunk } from 'ai';
 import type { Flow } from '../../index.ts';
 
+/** @deprecated Use `chatAgent` with `ChatAgentOptions`. */
 export interface ChatStreamsOptions {
   /**
    * How long an answer is kept after its end. Default 600,000. An answer that continues after an approval in the page
@@ -12,7 +13,11 @@ export interface ChatStreamsOptions {
   readonly graceMs?: number | undefined;
 }
 
-/** `chat` is the id of `useChat`, of at most 128 bytes. An answer that is not whole ends with an error. */
+/**
+ * `chat` is the id of `useChat`, of at most 128 bytes. An answer that is not whole ends with an error.
+ *
+ * @deprecated Use `chatAgent`, which returns a `ChatAgent`.
+ */
 export interface ChatStreams {
   /**
    * For the POST route: writes `stream` to the mesh, even if the request ends, and returns the response. If this
