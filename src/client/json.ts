@@ -1,23 +1,20 @@
 /** The JSON form of control/json-form.ts with web APIs only. It trusts what it reads, since that comes from its server. */
+import { changeFields, type Fields, isTag, type Tag, tagOf } from '../base/encoding/json-tags.ts';
 import { notedField, noteField } from '../base/encoding/notes.ts';
 import { explained, refuseBuiltIn, Unsupported, within } from '../base/encoding/unsupported.ts';
 import { type ErrorCode, isQuorateError, QuorateError } from '../base/errors.ts';
 import type { Thrown } from '../base/thrown.ts';
 import { maxDepth } from '../base/value.ts';
 
-type Fields = Record<string, unknown>;
-
-const readers = new Map<unknown, (json: never) => unknown>(
-  Object.entries({
-    $bytes: bytesOf,
-    $date: (time: string | null) => new Date(time ?? Number.NaN),
-    $bigint: BigInt,
-    $number: Number,
-    $map: (pairs: unknown) => new Map(untagged(pairs) as []),
-    $error: (thrown: unknown) => revived(untagged(thrown) as Thrown),
-    $object: withinFields,
-  }),
-);
+const readers: Readonly<Record<Tag, (json: never) => unknown>> = {
+  $bytes: bytesOf,
+  $date: (time: string | null) => new Date(time ?? Number.NaN),
+  $bigint: BigInt,
+  $number: Number,
+  $map: (pairs: unknown) => new Map(untagged(pairs) as []),
+  $error: (thrown: unknown) => revived(untagged(thrown) as Thrown),
+  $object: (fields: Fields) => changeFields(fields, untagged),
+};
 
 export function read(text: string): unknown {
   const json: unknown = JSON.parse(text);
@@ -28,14 +25,8 @@ function untagged(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json;
   if (Array.isArray(json)) return json.map(untagged);
   if (noteField in json && notedField in json) return untagged(json[notedField]);
-  const names = Object.keys(json);
-  const reader = names.length === 1 && readers.get(names[0]);
-  return reader ? reader(Object.values(json)[0] as never) : withinFields(json as Fields);
-}
-
-function withinFields(fields: Fields): Fields {
-  for (const name of Object.keys(fields)) fields[name] = untagged(fields[name]);
-  return fields;
+  const tag = tagOf(json as Fields);
+  return tag ? readers[tag]((json as Fields)[tag] as never) : changeFields(json as Fields, untagged);
 }
 
 const classes = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
@@ -49,7 +40,7 @@ export function revived({ name, base = name, message, code, data, fields, cause,
   return Object.assign(error, fields, name !== error.name && { name }, code !== undefined && { code });
 }
 
-/** Throws `UNSUPPORTED_VALUE`. */
+/** Returns the JSON form of a value. Throws `UNSUPPORTED_VALUE`. */
 export function write(value: unknown): string {
   try {
     return written(value, 0);
@@ -82,13 +73,13 @@ function written(value: unknown, depth: number): string {
   for (const name of Object.keys(value)) {
     const field = (value as Fields)[name];
     if (field === undefined) continue;
-    isLikeTag = text === '' && readers.has(name);
+    isLikeTag = text === '' && isTag(name);
     text += `${text && ','}${JSON.stringify(name)}:${inner(field, name)}`;
   }
   return isLikeTag ? `{"$object":{${text}}}` : `{${text}}`;
 }
 
-/** Other fields of an error may hold credentials. */
+/** Returns the standard fields of an error. Its other fields stay behind, because they may hold credentials. */
 function described(error: Error & { readonly code?: unknown }, causes: number): Fields {
   const { name, message, code, cause } = error;
   return {

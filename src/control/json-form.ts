@@ -1,9 +1,9 @@
 /**
- * The one JSON form of values: HTTP, MCP, the dashboard and the command line write and read it. What JSON lacks travels
- * as an object with one field, whose name is a tag: `{"$bytes": "aGk="}`. An object of the application that looks like
- * that is wrapped in `$object`, so every value comes back as it was.
+ * The one JSON form of values: HTTP, MCP, the dashboard and the command line write and read it.
  */
+
 import * as v from 'valibot';
+import { changeFields, type Fields, type Tag, tagOf } from '../base/encoding/json-tags.ts';
 import { collide } from '../base/encoding/map-keys.ts';
 import { noted, notedField, noteField, noteOf, subjectOf } from '../base/encoding/notes.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -11,7 +11,6 @@ import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import { maxDepth, type Value } from '../base/value.ts';
 import { measureJson, tooDeep } from './json-size.ts';
 
-type Fields = Record<string, unknown>;
 type Inner = (json: unknown) => unknown;
 
 export const isFields = (json: unknown): json is Fields =>
@@ -22,8 +21,8 @@ const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
 const matches = (json: unknown, pattern: RegExp): json is string => typeof json === 'string' && pattern.test(json);
 const isPair = (json: unknown): json is [unknown, unknown] => Array.isArray(json) && json.length === 2;
 
-/** For each tag: what it holds, and how to read that. `read` returns undefined for anything else. */
-const tags: Readonly<Record<string, { readonly holds: string; read(json: unknown, inner: Inner): unknown }>> = {
+/** Each tag's `read` returns undefined for invalid content, and its `holds` then tells the sender what is valid. */
+const tags: Readonly<Record<Tag, { readonly holds: string; read(json: unknown, inner: Inner): unknown }>> = {
   $bytes: { holds: 'base64', read: bytesIn },
   $date: { holds: 'a time that exists, with its zone, such as "2026-01-31T12:00:00Z"', read: dateIn },
   $bigint: {
@@ -79,7 +78,7 @@ function mapIn(json: unknown, inner: Inner): Map<unknown, unknown> | undefined {
 
 const maybeText = v.optional(v.string());
 const maybeFields = v.optional(v.custom(isFields));
-/** A `Thrown`. Other languages send a stack too, which no error keeps when it travels. */
+/** The schema of a `Thrown`. Other languages send a stack too, which no error keeps when it travels. */
 const thrown: v.GenericSchema = v.strictObject({
   message: v.string(),
   ...v.entriesFromList(['name', 'code', 'base', 'stack'], maybeText),
@@ -88,16 +87,6 @@ const thrown: v.GenericSchema = v.strictObject({
   cause: v.optional(v.union([v.string(), v.lazy(() => thrown)])),
   errors: v.optional(v.array(v.lazy(() => thrown))),
 });
-
-function tagOf(fields: Fields): string | undefined {
-  let only: string | undefined;
-  for (const name in fields) {
-    if (fields[name] === undefined) continue;
-    if (only !== undefined || !Object.hasOwn(tags, name)) return undefined;
-    only = name;
-  }
-  return only;
-}
 
 /** Clients take every object with both fields of a note for the value in it. */
 const needsEscape = (fields: Fields): boolean =>
@@ -203,13 +192,8 @@ function untaggedAt(json: unknown, depth: number): unknown {
     const fields = changeFields(json as Fields, inner);
     return (noteField in fields && noted(fields as Record<string, Value>)) || fields;
   }
-  const value = tags[tag]?.read((json as Fields)[tag], inner);
+  const value = tags[tag].read((json as Fields)[tag], inner);
   if (value !== undefined) return value;
-  const message = `"${tag}" must hold ${tags[tag]?.holds}. To send an object with only that field, wrap it: {"$object": {"${tag}": …}}.`;
+  const message = `"${tag}" must hold ${tags[tag].holds}. To send an object with only that field, wrap it: {"$object": {"${tag}": …}}.`;
   throw new QuorateError('INVALID_ARGUMENT', message);
-}
-
-function changeFields(fields: Fields, change: Inner): Fields {
-  for (const name of Object.keys(fields)) if (typeof fields[name] === 'object') fields[name] = change(fields[name]);
-  return fields;
 }
