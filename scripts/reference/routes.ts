@@ -1,7 +1,6 @@
 /** The HTTP routes, from the table of operations and the OpenAPI document that a node serves for it. */
 import * as v from 'valibot';
-import type { AccessRule } from '../../src/control/access-rule.ts';
-import type { Fields, Input, Operation } from '../../src/control/operation.ts';
+import type { AccessRule, Fields, Input, Operation } from '../../src/control/operation.ts';
 import { fieldsOf, typeOf } from '../../src/control/schema-text.ts';
 import { openApiDocument } from '../../src/integrations/http/openapi.ts';
 import { statuses } from '../../src/integrations/http/problems.ts';

@@ -11,7 +11,7 @@ import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted, within } from '../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
-import { ifHandlerThrows } from '../protocols/messaging/current-call.ts';
+import { ifHandlerThrows } from '../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';

@@ -1,8 +1,7 @@
 /** Keeps a client within its grant. Every transport passes through here. */
 import type { Need, Principal } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { AccessRule } from '../access-rule.ts';
-import type { Fields, Input, Operation } from '../operation.ts';
+import type { AccessRule, Fields, Input, Operation } from '../operation.ts';
 
 const notGranted = (text: string, need?: Need): QuorateError =>
   new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', ...(need && { need: { ...need } }) });

@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
 import { agentOfRun, clientRunIdOf, taskKeyOf, workflowOfRun } from '../../base/access/owned-ids.ts';
-import { allNames, needs } from '../access-rule.ts';
 import { readLeaseId } from '../leases/lease.ts';
+import { allNames, needs } from '../operation.ts';
 import { demand } from './guard.ts';
 
 /** They name other workflows and runs. */

@@ -2,11 +2,10 @@
 
 import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
-import { needs } from '../access-rule.ts';
 import { argument, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { isFields } from '../json-form.ts';
-import { type Operation, operation } from '../operation.ts';
+import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, table } from '../text.ts';
 import { collect, limit, omitted } from './listing.ts';

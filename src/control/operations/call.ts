@@ -6,10 +6,9 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { needs } from '../access-rule.ts';
 import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOption, text } from '../field.ts';
 import { toJson } from '../json.ts';
-import { type Input, type Operation, type OperationContext, operation } from '../operation.ts';
+import { type Input, needs, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
 

@@ -1,8 +1,7 @@
 /** Operations on claims of files and other resources, for users, scripts and the hooks of coding agents. */
 
-import { listed } from '../access-rule.ts';
 import { argument, flag, milliseconds, option, requiredOption, text, timeout, words } from '../field.ts';
-import { type Operation, operation } from '../operation.ts';
+import { listed, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, table, until } from '../text.ts';
 import { hold } from './locks.ts';

@@ -3,9 +3,8 @@ import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { needs } from '../access-rule.ts';
 import { argument, type Kind, option, parseJson, text, wholeFrom } from '../field.ts';
-import { type Operation, operation } from '../operation.ts';
+import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 
 const bytes: Kind<Uint8Array> = {

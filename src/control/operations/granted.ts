@@ -4,10 +4,9 @@ import type { Need } from '../../base/access/access.ts';
 import { fairnessOf } from '../access/fairness.ts';
 import { guarded } from '../access/guard.ts';
 import { redacted } from '../access/redact.ts';
-import type { AccessRule } from '../access-rule.ts';
 import { argument, json, oneOf, text, wholeFrom } from '../field.ts';
 import { withoutInternals } from '../internal-names.ts';
-import { checkInput, type Fields, type Input, type Operation, operation } from '../operation.ts';
+import { type AccessRule, checkInput, type Fields, type Input, type Operation, operation } from '../operation.ts';
 
 type Rule = AccessRule<Input<Fields>>;
 type Table = (name: string) => Operation;

@@ -3,11 +3,10 @@
 import * as v from 'valibot';
 import { prefixOfSubject } from '../../base/access/owned-ids.ts';
 import { onLease } from '../access/owned-work.ts';
-import { allNames, needs } from '../access-rule.ts';
 import { argument, flag, json, type Kind, option, text, timeout } from '../field.ts';
 import type { LeaseRequest } from '../leases/lease.ts';
 import { asHolder, leaseTableOf } from '../leases/leases.ts';
-import { type Fields, type Input, type Operation, operation } from '../operation.ts';
+import { allNames, type Fields, type Input, needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { claim } from './claims.ts';
 import { queue } from './queues.ts';

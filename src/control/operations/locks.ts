@@ -1,9 +1,8 @@
 /** Locks for shell scripts. `quorate lock` runs a command while the operation `lock` holds the lock. */
 
 import type { Mesh } from '../../node/mesh.ts';
-import { needs } from '../access-rule.ts';
 import { argument, flag, milliseconds, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
-import { type Operation, operation, type Reader } from '../operation.ts';
+import { needs, type Operation, operation, type Reader } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { few, paint, plural, table, until } from '../text.ts';
 import { HeldByClients } from './held.ts';

@@ -1,9 +1,8 @@
 /** How clients use rate limits. Each request brings the limit's options, so that any node can take it. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { needs } from '../access-rule.ts';
 import { argument, flag, numberFrom, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
-import { type Input, type Operation, operation } from '../operation.ts';
+import { type Input, needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 
 type Limiter = ReturnType<Mesh['infrastructure']['rateLimiter']>;

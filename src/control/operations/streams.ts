@@ -2,10 +2,9 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
-import { needs } from '../access-rule.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
-import { type Operation, operation } from '../operation.ts';
+import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { collect, limit } from './listing.ts';

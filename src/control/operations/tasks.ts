@@ -7,7 +7,6 @@ import { explainThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { addingTask, onTasks } from '../access/owned-work.ts';
-import { needs } from '../access-rule.ts';
 import {
   argument,
   flag,
@@ -22,7 +21,7 @@ import {
   wordsOrLines,
 } from '../field.ts';
 import { plainValue, preview } from '../json.ts';
-import { type Operation, operation, type Reader } from '../operation.ts';
+import { needs, type Operation, operation, type Reader } from '../operation.ts';
 import { answerTo } from '../overview/actions.ts';
 import { errorLines } from '../overview/excerpts.ts';
 import { limitsInWords } from '../overview/words.ts';

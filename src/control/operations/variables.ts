@@ -7,10 +7,9 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { listed, needs } from '../access-rule.ts';
 import { argument, json, type Kind, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
-import { type Operation, operation } from '../operation.ts';
+import { listed, needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
 import {

@@ -176,3 +176,12 @@ export function claimsBefore(a: AgentRecord, b: AgentRecord): boolean {
   if (granted !== other) return granted > other;
   return a.claimedAt !== b.claimedAt ? a.claimedAt < b.claimedAt : a.node < b.node;
 }
+
+const anyReplicaSuffix = '@*';
+
+/** Returns the id that stands for any replica of a kind. No record has this id. */
+export const anyReplicaOf = (kind: string): AgentId => kind + anyReplicaSuffix;
+
+/** Returns the kind if the id stands for any of its replicas. */
+export const kindOfReplicas = (id: AgentId): string | undefined =>
+  id.endsWith(anyReplicaSuffix) ? id.slice(0, -anyReplicaSuffix.length) : undefined;

@@ -1,4 +1,5 @@
 /** The WebSocket of an admitted client. It ends with the token, notices silence, and counts what waits to be read. */
+
 import type { Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
 import type { Mesh, Principal } from '../../index.ts';
@@ -55,6 +56,11 @@ const farewellMs = 500;
 
 export const leaving = (): Refusal =>
   refusal(503, 'STOPPED', 'This node no longer serves clients. Connect to another.');
+
+export const malformed = (why: string): Refusal =>
+  refusal(400, 'INVALID_ARGUMENT', `This frame is not valid: ${why}. See docs/protocol/clients.md.`, {
+    reason: 'frame',
+  });
 
 /** Says why, and closes the connection whether or not the client agrees. */
 export function dismiss(ws: WebSocket, protocol: Protocol, error: unknown): void {

@@ -1,5 +1,9 @@
 /** The protocol of `quorate/client`: the requests of one line, each with its own flow of replies. */
+
+import { isAscii } from 'node:buffer';
 import { createHash } from 'node:crypto';
+import * as v from 'valibot';
+import { attempt } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { fairnessOf, type Place } from '../../control/access/fairness.ts';
 import { admit, demand } from '../../control/access/guard.ts';
@@ -8,11 +12,10 @@ import type { Fields, Input, Operation } from '../../control/operation.ts';
 import type { Mesh } from '../../index.ts';
 import { refusal } from '../http/problems.ts';
 import type { Replies } from '../http/replies.ts';
-import { inputOfFields, operationAt } from '../http/routes.ts';
+import { inputOfFields, operationAt, parsed } from '../http/routes.ts';
 import { problemFor, Runner } from '../http/runner.ts';
 import { HeapShare } from '../web/heap-share.ts';
-import { idOfRequest, malformed, readRequest, readSignal } from './frames.ts';
-import { accountOf, type Line, leaving, type Protocol, type Speaker } from './line.ts';
+import { accountOf, type Line, leaving, malformed, type Protocol, type Speaker } from './line.ts';
 import type { GatewaySettings } from './options.ts';
 
 interface Shared {
@@ -21,7 +24,7 @@ interface Shared {
   readonly runner: Runner;
 }
 
-interface Open {
+interface OpenRequest {
   readonly id: number;
   readonly operation: Operation;
   /** The input as the grant has confined it. */
@@ -30,7 +33,7 @@ interface Open {
   /** Whether it goes on when the line is lost, so that its repeat finds the answer. */
   readonly outlivesLine: boolean;
   /** The batches that were sent, and have not been credited. */
-  owed: number;
+  uncredited: number;
   wake?: () => void;
   deadline?: NodeJS.Timeout;
 }
@@ -47,6 +50,41 @@ const idOfKey = (subject: string, key: string): string =>
     .digest('hex')
     .slice(0, 32);
 
+const maxSignalBytes = 16 * 1024;
+/** An open request takes this much of the heap, besides its input. */
+const requestBytes = 4_096;
+
+const signalFrame = v.variant('type', [
+  v.object({ type: v.picklist(['cancel', 'credit']), id: v.number() }),
+  v.object({ type: v.literal('renew'), token: v.string() }),
+]);
+const requestFrame = v.object({
+  op: v.pipe(v.string(), v.maxLength(100)),
+  args: v.optional(v.unknown()),
+  key: v.nullish(v.pipe(v.string(), v.minLength(1), v.maxLength(256))),
+});
+
+/** Returns the id if the frame is a request. So a request can be refused before it is parsed. */
+function idOfRequest(data: Buffer): number | undefined {
+  const id = /^\{\s*"type":\s*"request",\s*"id":\s*(\d{1,15})\s*,/.exec(data.toString('latin1', 0, 80))?.[1];
+  return id === undefined ? undefined : Number(id);
+}
+
+function readRequest(data: Buffer, share: HeapShare): v.InferOutput<typeof requestFrame> {
+  // Each character is held twice, and one wide character makes V8 use two bytes for all.
+  share.take(requestBytes + (isAscii(data) ? 2 : 4) * data.length);
+  const frame = parsed(data.toString(), share);
+  if (v.is(requestFrame, frame)) return frame;
+  throw malformed('a request has a route as "op", and may have "args" and a "key" of 1 to 256 characters');
+}
+
+/** Reads a frame that is not a request. */
+function readSignal(data: Buffer): v.InferOutput<typeof signalFrame> {
+  const frame: unknown = data.length <= maxSignalBytes && attempt(() => JSON.parse(data.toString()), SyntaxError);
+  if (v.is(signalFrame, frame)) return frame;
+  throw malformed('it must be a cancel, a credit, a renew, or a request that begins with "type" and "id"');
+}
+
 export function requestProtocol(mesh: Mesh, settings: GatewaySettings): Protocol {
   const shared = { mesh, settings, runner: new Runner(mesh, settings) };
   return {
@@ -59,7 +97,7 @@ export function requestProtocol(mesh: Mesh, settings: GatewaySettings): Protocol
 class Requests implements Speaker {
   readonly #shared: Shared;
   readonly #line: Line;
-  readonly #open = new Map<number, Open>();
+  readonly #open = new Map<number, OpenRequest>();
   /** The socket keeps the limit of its first token. */
   readonly #maxBytes: number;
   #isRenewing = false;
@@ -89,7 +127,7 @@ class Requests implements Speaker {
     if (open === undefined) return;
     if (frame.type === 'cancel') open.over.abort(cancelled());
     else {
-      open.owed = Math.max(0, open.owed - 1);
+      open.uncredited = Math.max(0, open.uncredited - 1);
       open.wake?.();
     }
   }
@@ -142,7 +180,7 @@ class Requests implements Speaker {
     const share = new HeapShare();
     let place: Place | undefined;
     let operation: Operation | undefined;
-    let open: Open | undefined;
+    let open: OpenRequest | undefined;
     try {
       place = fairnessOf(mesh).enter(accountOf(client), 'openRequests');
       place.take(data.length);
@@ -157,7 +195,7 @@ class Requests implements Speaker {
       // Before a key is stored, or its answer is repeated.
       const admitted = client === undefined ? input : admit(operation, input, client);
       const outlivesLine = key !== undefined && !operation.isStreamed;
-      open = { id, operation, admitted, over: new AbortController(), outlivesLine, owed: 0 };
+      open = { id, operation, admitted, over: new AbortController(), outlivesLine, uncredited: 0 };
       this.#open.set(id, open);
       const request = { operation, input, client, key, signal: open.over.signal };
       const value = await (operation.isStreamed ? this.#stream(open, runner.replies(request)) : runner.reply(request));
@@ -177,7 +215,7 @@ class Requests implements Speaker {
   }
 
   /** Asks for each reply only when the socket and the client's loop have room for it. */
-  async #stream(open: Open, replies: Replies): Promise<undefined> {
+  async #stream(open: OpenRequest, replies: Replies): Promise<undefined> {
     const { signal } = open.over;
     const wake = (): void => open.wake?.();
     signal.addEventListener('abort', wake);
@@ -185,9 +223,9 @@ class Requests implements Speaker {
     for await (const { json = 'null' } of replies) {
       characters += json.length;
       const endsBatch = ++items >= batch.items || characters >= batch.characters;
-      if (endsBatch) [items, characters, open.owed] = [0, 0, open.owed + 1];
+      if (endsBatch) [items, characters, open.uncredited] = [0, 0, open.uncredited + 1];
       this.#reply(open, `{"type":"item","id":${open.id},${endsBatch ? '"credit":true,' : ''}"value":${json}}`);
-      while (!signal.aborted && (open.owed >= batch.most || this.#line.isFull)) {
+      while (!signal.aborted && (open.uncredited >= batch.most || this.#line.isFull)) {
         const unsubscribe = this.#line.isFull ? this.#line.onRoom(wake) : undefined;
         await new Promise<void>((resolve) => {
           open.wake = resolve;
@@ -198,7 +236,7 @@ class Requests implements Speaker {
     }
   }
 
-  #reply({ operation, over }: Open, frame: string): void {
+  #reply({ operation, over }: OpenRequest, frame: string): void {
     over.signal.throwIfAborted();
     if (!this.#line.takes(frame.length)) {
       const detail = 'The reply was dropped, because this subject has too many unread ones. Ask for less at once.';

@@ -3,7 +3,7 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { markClient } from '../../base/document-mark.ts';
 import { readable } from '../../base/errors.ts';
-import { malformed } from './frames.ts';
+import { malformed } from './line.ts';
 
 const heads = { step1: [0, 0], step2: [0, 1], update: [0, 2], awareness: [1], denied: [2, 0] } as const;
 type Type = keyof typeof heads;

@@ -5,8 +5,7 @@ import { demand } from '../../control/access/guard.ts';
 import { refuseInternal } from '../../control/internal-names.ts';
 import type { DocumentVisit, Mesh } from '../../index.ts';
 import { refusal } from '../http/problems.ts';
-import { malformed } from './frames.ts';
-import { accountOf, type Line, type Protocol, type Speaker } from './line.ts';
+import { accountOf, type Line, malformed, type Protocol, type Speaker } from './line.ts';
 import { isOutdated, markFor, readMessage, writeMessage } from './yjs-frames.ts';
 
 const maxEarly = 1_024;

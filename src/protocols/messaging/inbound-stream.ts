@@ -5,7 +5,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { asCall } from './current-call.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { FrameReader } from './frame-reader.ts';
 import {
@@ -17,7 +16,7 @@ import {
   frameType,
   type RequestFrame,
 } from './frames.ts';
-import { Invocation } from './invocation.ts';
+import { asCall, Invocation } from './invocation.ts';
 import type { MessagingLimits } from './limits.ts';
 import { handlerFailed, rejected, unknownOutcome } from './outcome.ts';
 import type { PeerQuotas, Quota } from './peer-quotas.ts';

@@ -7,13 +7,14 @@
  * result, or earlier if it expires or is cancelled. A handler that ignores the abort keeps its slot until it returns,
  * so `concurrency` also bounds the number of hanging handlers.
  */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { CallerNode } from './caller.ts';
-import { asCall } from './current-call.ts';
 import type { KindRules } from './limits.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';
@@ -273,4 +274,24 @@ export abstract class Invocation implements CallContext, MailboxItem {
   sendStream(_items: AsyncIterable<unknown>, ended: () => void): void {
     ended();
   }
+}
+
+/** The invocation whose handler is running. An agent's context needs it to clean up after a handler that throws. */
+const current = new AsyncLocalStorage<Invocation>();
+
+export const currentCall = (): Invocation | undefined => current.getStore();
+
+/** Runs code of a handler. Only agents of a kind have a context, so the others do not pay for the tracking. */
+export const asCall = <Result>(invocation: Invocation, run: () => Result): Result =>
+  invocation.queue?.isOfKind === true ? current.run(invocation, run) : run();
+
+/**
+ * Calls the listener if the handler that is running now throws, before the agent's next message begins. Does nothing
+ * outside the handlers of this agent.
+ */
+export function ifHandlerThrows(agent: AgentId, listener: () => void): void {
+  const invocation = current.getStore();
+  if (invocation?.agent !== agent || invocation.phase !== 'running') return;
+  invocation.onThrow ??= new Set();
+  invocation.onThrow.add(listener);
 }

@@ -9,9 +9,8 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { StreamOptions } from './call-options.ts';
-import { asCall } from './current-call.ts';
 import type { Dispatcher } from './dispatcher.ts';
-import { Invocation } from './invocation.ts';
+import { asCall, Invocation } from './invocation.ts';
 import { handlerFailed, noAnswer } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 

@@ -173,7 +173,7 @@ export class LocalMessaging implements Messaging {
    * agents. Undefined removes it.
    */
   setPolicy(policy: CallPolicy | undefined): void {
-    this.router.attempts.policy = policy;
+    this.router.policy = policy;
   }
 
   /** Returns the number of calls in flight from this node to that remote agent. */
@@ -281,7 +281,7 @@ export class LocalMessaging implements Messaging {
     lookedUpAt?: number,
   ): Promise<Reply> {
     const isOneAgent = typeof givenTarget === 'string' && this.router.replicas(givenTarget) === undefined;
-    const isDirect = this.router.attempts.policy === undefined && isOneAgent && isPlain(givenOptions);
+    const isDirect = this.router.policy === undefined && isOneAgent && isPlain(givenOptions);
     let message = given;
     let target = givenTarget;
     let options = givenOptions;
@@ -310,7 +310,7 @@ export class LocalMessaging implements Messaging {
       );
     }
     const deadlineFor = (agent: AgentId): number => Math.min(latest, beganAt + this.router.timeoutFor(agent, options));
-    return this.router.attempts.call<Reply>({ scope, target, message, options, beganAt, deadlineFor });
+    return this.router.call<Reply>({ scope, target, message, options, beganAt, deadlineFor });
   }
 
   readonly #castFrom = neverUnhandled(
@@ -344,7 +344,7 @@ export class LocalMessaging implements Messaging {
     const beganAt = lookedUpAt ?? this.clock.now();
     const deadlineFor = (agent: AgentId): number =>
       beganAt + (options?.timeoutMs ?? Math.max(this.limits.castTimeoutMs, this.router.timeoutFor(agent, options)));
-    await this.router.attempts.cast({ scope, target, message, options, beganAt, deadlineFor });
+    await this.router.cast({ scope, target, message, options, beganAt, deadlineFor });
   }
 
   #streamFrom<Item>(

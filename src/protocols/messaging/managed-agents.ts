@@ -7,7 +7,7 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import { kindOfReplicas } from '../../crdt/registry/replicas.ts';
+import { kindOfReplicas } from '../../crdt/registry/record.ts';
 import type { KindRules } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';

@@ -1,21 +1,32 @@
-/** Takes a message to its agent: one in this process, on another node, asleep, or being restarted. */
-import { QuorateError } from '../../base/errors.ts';
+/**
+ * Takes a message to its agent: one in this process, on another node, asleep, or being restarted. The router also
+ * chooses an agent by criteria, applies this node's call policy, and makes the retries and fallbacks.
+ */
+
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import { type Clock, delay } from '../../base/runtime/clock.ts';
+import { callListener } from '../../base/runtime/emitter.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
-import { Attempts } from './attempts.ts';
+import { admit, fallbacksOf, tryFallbacks } from './admission.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
+import type { AttemptEnd, CallPolicy } from './call-policy.ts';
 import type { Dispatcher } from './dispatcher.ts';
+import { isBindingKey } from './durable-calls.ts';
+import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
 import type { MessagingLimits } from './limits.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import { ManagedAgents, type ReplicaCriteria } from './managed-agents.ts';
-import { isUndelivered, notDelivered, rejected } from './outcome.ts';
+import { invitesRetry, isUndelivered, notDelivered, rejected } from './outcome.ts';
 import { checkAgentId, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { readTicket } from './receipts.ts';
 import { type QueuedMessage, SendQueues } from './send-queues.ts';
 import type { AgentFinder } from './to-all.ts';
 
@@ -34,24 +45,52 @@ export interface AgentLocator extends AgentFinder {
   resolve(target: AgentId | Criteria, options?: ResolveOptions): Located | undefined;
 }
 
-export interface RouterHost {
+export interface RouterHost extends Runtime {
   readonly self: NodeId;
   readonly registry: AgentLocator;
   readonly dispatcher: Dispatcher;
   readonly limits: MessagingLimits;
-  readonly clock: Clock;
-  readonly rng: Rng;
-  readonly onError: (error: unknown, where: string) => void;
   /** Sends a call or cast to another node, and settles its promise. */
   callRemote(record: Located, ...message: Parameters<SendOn>): void;
   streamRemote<Item>(record: Located, outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item>;
+}
+
+/** A message as the caller submitted it, before an agent is chosen. */
+interface Request {
+  readonly scope: Invocation | undefined;
+  readonly target: AgentId | Criteria;
+  readonly message: unknown;
+  readonly options: CallOptions | undefined;
+  /** The time of the submission, on the monotonic clock. */
+  readonly beganAt: number;
+  /** Returns the deadline for an attempt at that agent. Each agent may have its own timeout. */
+  deadlineFor(agent: AgentId): number;
+}
+
+/** Sends an admitted attempt. It is responsible for calling `end` on success. On failure, its caller calls `end`. */
+type Send<Result> = (outgoing: Outgoing, end: AttemptEnd | undefined) => Promise<Result>;
+
+/** Maximum number of agents with open breakers that one message skips while it looks for another match. */
+const maxPassedOver = 64;
+/** Bounds of the backoff before the same agent is tried again. */
+const firstPauseMs = 20;
+const longestPauseMs = 1_000;
+
+/** The state that the attempts of one message share. */
+class Progress {
+  attempts = 0;
+  /** The breaker's error, once the message has been redirected to a fallback. */
+  insteadOf: unknown;
+  /** Whether other replicas are left to try. */
+  hasSubstitutes = false;
 }
 
 export class Router {
   stopped = false;
   retries = 0;
   readonly budget: RetryBudget;
-  readonly attempts: Attempts;
+  /** The policy admits each attempt. Calls pay nothing for it while it is undefined. */
+  policy: CallPolicy | undefined;
   /** Handles messages to agents that the mesh keeps running. */
   readonly managed: ManagedAgents;
   /** Handles messages to agents that may be asleep. */
@@ -69,7 +108,6 @@ export class Router {
     this.#registry = host.registry;
     this.#dispatcher = host.dispatcher;
     this.budget = new RetryBudget(host.limits.retryRatio, host.limits.retryBurst);
-    this.attempts = this.#makeAttempts();
     const waiting = {
       clock: host.clock,
       timeoutFor: (agent: AgentId) => this.timeoutFor(agent, undefined),
@@ -138,12 +176,13 @@ export class Router {
     const absence = this.managed.absence(outgoing);
     if (absence === undefined) {
       if (!isCast || record !== undefined || this.managed.manager === undefined) return false;
-      castAgain(rejected(outgoing.agent, 'agent-gone')); // It may have finished on its next node already.
+      castAgain(rejected(outgoing.agent, 'agent-gone')); // The agent may have finished on its next node already.
     } else if (isCast) absence.then(cast).then(resolve as () => void, castAgain);
     else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
     return true;
   }
 
+  /** Returns the criteria that the target stands for, if it means any replica of a kind. */
   replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
     return this.stopped ? undefined : this.managed.replicas(target);
   }
@@ -183,6 +222,7 @@ export class Router {
     return record;
   }
 
+  /** Returns the best matching agent that has not failed. Throws `NO_MATCH`. */
   #choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId {
     const exclude = [...(options?.resolve?.exclude ?? []), ...failed];
     const record = this.#registry.resolve(criteria, { ...options?.resolve, exclude });
@@ -229,7 +269,7 @@ export class Router {
   ): AsyncIterator<Item> {
     const beganAt = this.#clock.now();
     const deadlineAt = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
-    if (this.attempts.policy === undefined && options.onAnswered === undefined) {
+    if (this.policy === undefined && options.onAnswered === undefined) {
       const agent = typeof target === 'string' ? target : this.#choose(target, options, []);
       if (this.#registry.lookup(agent) !== undefined && !this.sendQueues.takes(agent)) {
         const outgoing = new Outgoing(this.#self, agent, message, beganAt, deadlineAt, options, scope);
@@ -238,7 +278,14 @@ export class Router {
       }
     }
     const request = { scope, target, message, options, beganAt, deadlineFor: () => deadlineAt };
-    return this.attempts.stream<Item>(request, options);
+    // For the policy, the attempt ends when the stream ends.
+    return new GuardedStream<Item>((opening) =>
+      this.#repeat(request, 0, (outgoing, end) =>
+        this.#whenPresent(outgoing, () =>
+          opening.first(() => this.#sendStream<Item>(outgoing, options), outgoing.agent, end),
+        ),
+      ),
+    );
   }
 
   #sendStream<Item>(outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item> {
@@ -247,27 +294,141 @@ export class Router {
     return new LocalStream<Item>(this.#dispatcher, outgoing, options, this.timeoutFor(agent, options));
   }
 
-  #makeAttempts(): Attempts {
-    return new Attempts({
-      self: this.#self,
-      clock: this.#clock,
-      rng: this.#host.rng,
-      budget: this.budget,
-      checkOpen: (outgoing) => this.#checkOpen(outgoing),
-      replicas: (target) => this.replicas(target),
-      choose: (criteria, options, failed) => this.#choose(criteria, options, failed),
-      sendCall: (outgoing, resolve, reject) => this.#sendCall(outgoing, resolve, reject),
-      sendCast: (outgoing) => this.sendCast(outgoing),
-      whenPresent: async (outgoing, open) => {
-        if (this.sendQueues.takes(outgoing.agent)) return this.sendQueues.whileAwake(outgoing, open);
-        await this.managed.absence(outgoing);
-        return open();
-      },
-      openStream: (outgoing, options) => this.#sendStream(outgoing, options),
-      onRetry: () => {
-        this.retries += 1;
-      },
-      onError: this.#host.onError,
+  /** Calls `open` once a managed agent runs again, or has woken. */
+  async #whenPresent<Opened>(outgoing: Outgoing, open: () => Promise<Opened>): Promise<Opened> {
+    if (this.sendQueues.takes(outgoing.agent)) return this.sendQueues.whileAwake(outgoing, open);
+    await this.managed.absence(outgoing);
+    return open();
+  }
+
+  /** Sends a call that may need a choice of agent, the policy, or retries. A plain call needs only `attempt`. */
+  call<Reply>(request: Request): Promise<Reply> {
+    const { target, options } = request;
+    const byDefault = typeof target === 'string' && !isBindingKey(options?.idempotencyKey) ? 0 : 1;
+    const retries = options?.retries ?? byDefault;
+    const send: Send<Reply> = (outgoing, end) =>
+      new Promise((resolve, reject) => {
+        const succeed = (reply: Reply): void => {
+          end?.(undefined);
+          resolve(reply);
+        };
+        this.#sendCall(outgoing, succeed, reject);
+      });
+    // The common case saves a promise, which is a large part of what a closed breaker costs.
+    if (retries === 0 && typeof target === 'string' && this.replicas(target) === undefined) {
+      return this.#once(request, target, true, send, new Progress());
+    }
+    return this.#repeat(request, retries, send);
+  }
+
+  /** Sends a cast. For the policy, the attempt ends when the message is in the mailbox. */
+  cast(request: Request): Promise<void> {
+    return this.#repeat(request, 0, async (outgoing, end) => {
+      await this.sendCast(outgoing);
+      end?.(undefined);
     });
+  }
+
+  /** Makes one attempt, or tries the fallbacks if the agent's breaker is open. */
+  async #once<Result>(
+    request: Request,
+    agent: AgentId,
+    withFallbacks: boolean,
+    send: Send<Result>,
+    progress: Progress,
+  ): Promise<Result> {
+    const { message, beganAt, options, scope } = request;
+    const outgoing = new Outgoing(this.#self, agent, message, beganAt, request.deadlineFor(agent), options, scope);
+    outgoing.hasSubstitutes = progress.hasSubstitutes;
+    let end: AttemptEnd | undefined;
+    try {
+      this.#checkOpen(outgoing);
+      const admitted = this.policy && admit(this.policy, outgoing, progress.insteadOf);
+      if (admitted instanceof Promise) {
+        end = await admitted;
+        this.#checkOpen(outgoing);
+      } else end = admitted;
+    } catch (error) {
+      end?.(error);
+      // The receipt for a message of an outbox names its agent, so another agent could run it a second time.
+      const mayFallBack = withFallbacks && readTicket(options?.idempotencyKey) === undefined;
+      const fallbacks = mayFallBack ? fallbacksOf(error) : undefined;
+      if (fallbacks === undefined || fallbacks.length === 0) throw error;
+      progress.insteadOf = error;
+      return tryFallbacks(error, fallbacks, (fallback) => this.#once(request, fallback, false, send, progress));
+    }
+    progress.attempts += 1;
+    try {
+      const result = await send(outgoing, end);
+      this.#reportAnswer(request, agent, progress);
+      return result;
+    } catch (error) {
+      end?.(error);
+      throw error;
+    }
+  }
+
+  async #repeat<Result>(request: Request, retries: number, send: Send<Result>): Promise<Result> {
+    const progress = new Progress();
+    const { options } = request;
+    const replicas = this.replicas(request.target);
+    const target = replicas ?? request.target;
+    const failed: AgentId[] = [];
+    let lastError: unknown;
+    let unknown: QuorateError | undefined;
+    let agent: AgentId | undefined = typeof target === 'string' ? target : undefined;
+    let backoff: Backoff | undefined;
+    for (let attempt = 0; ; ) {
+      try {
+        agent ??= this.#choose(target as Criteria, options, failed);
+      } catch (error) {
+        throw lastError ?? error;
+      }
+      progress.hasSubstitutes = unknown === undefined && failed.length + 1 < (replicas?.id.length ?? 0);
+      try {
+        // After an unknown outcome, only the same agent can deduplicate the key. Another agent would run the call
+        // again.
+        return await this.#once(request, agent, unknown === undefined, send, progress);
+      } catch (error) {
+        // A fallback's failure is final: only the fallback knows the key, and the original agent's breaker is open.
+        if (progress.insteadOf !== undefined) throw error;
+        // Keep reporting an unknown outcome, even if a later attempt was certainly not delivered.
+        if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
+        lastError = isQuorateError(error, 'HANDLER_FAILED') ? error : (unknown ?? error);
+        const mayMove = typeof target !== 'string' && unknown === undefined;
+        const isMissed = progress.hasSubstitutes && isQuorateError(error) && isUndelivered(error);
+        if (mayMove && (isMissed || fallbacksOf(error)?.length === 0) && failed.length < maxPassedOver) {
+          // No handler saw it, so this does not count as an attempt.
+          failed.push(agent);
+          agent = undefined;
+          continue;
+        }
+        const hasKey = isBindingKey(options?.idempotencyKey);
+        if (attempt >= retries || !invitesRetry(error, hasKey) || !this.budget.take()) throw lastError;
+        this.retries += 1;
+        if (mayMove) {
+          failed.push(agent);
+          agent = undefined;
+        } else {
+          backoff ??= new Backoff(this.#host.rng, firstPauseMs, longestPauseMs);
+          if (!(await this.#pause(backoff.next(), request.deadlineFor(agent), options?.signal))) throw lastError;
+        }
+      }
+      attempt += 1;
+    }
+  }
+
+  /** Waits before the same agent is tried again. Returns false immediately if the deadline would pass first. */
+  async #pause(ms: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<boolean> {
+    if (this.#clock.now() + ms >= deadlineAt) return false;
+    await delay(this.#clock, ms, signal); // If the caller cancelled, the next attempt reports it.
+    return true;
+  }
+
+  #reportAnswer({ options, target }: Request, agent: AgentId, { insteadOf, attempts }: Progress): void {
+    if (options?.onAnswered === undefined) return;
+    const fallbackFor = insteadOf === undefined ? undefined : target;
+    const onError = (error: unknown): void => this.#host.onError(error, 'onAnswered of a call');
+    callListener(options.onAnswered, [{ agent, fallbackFor, attempts }], onError);
   }
 }

@@ -1,6 +1,5 @@
 /** Messages to bytes and back. Decoding checks size and shape only; validate.ts checks what they mean. */
-import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
-import { type Field, list, record, type ValueOf } from '../../base/encoding/byte-records.ts';
+import { type Field, list, Reader, record, type ValueOf, Writer } from '../../base/encoding/byte-fields.ts';
 import { type GroupParameters, idLength, nodeId } from './group.ts';
 import {
   type Batch,

@@ -6,8 +6,7 @@
  * (epoch, node id) is never reused: a node that is removed and later added again inherits no earlier votes.
  */
 import { hash } from 'node:crypto';
-import { Writer } from '../../base/encoding/byte-fields.ts';
-import { list, record, text, uint, type ValueOf } from '../../base/encoding/byte-records.ts';
+import { list, record, text, uint, type ValueOf, Writer } from '../../base/encoding/byte-fields.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { maxValidators, preparesNeeded, quorum, requireResilience, weakQuorum } from './quorum.ts';

@@ -8,8 +8,19 @@
  * With f = 0, requests and pre-prepares go unsigned too (unsigned.ts).
  */
 import { hash } from 'node:crypto';
-import { Reader, sameBytes, Writer } from '../../base/encoding/byte-fields.ts';
-import { blob, bool, digest, type Field, list, record, uint, type ValueOf } from '../../base/encoding/byte-records.ts';
+import {
+  blob,
+  bool,
+  digest,
+  type Field,
+  list,
+  Reader,
+  record,
+  sameBytes,
+  uint,
+  type ValueOf,
+  Writer,
+} from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { groupFields, nodeId } from './group.ts';
 import { maxValidators } from './quorum.ts';

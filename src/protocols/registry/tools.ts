@@ -1,8 +1,7 @@
 /** Presents agents as tools for an LLM: functions with a name, a description and a JSON Schema. */
 import { hash } from 'node:crypto';
 import type { AgentId } from '../../base/value.ts';
-import type { AgentRecord, JsonSchema } from '../../crdt/registry/record.ts';
-import { anyReplicaOf } from '../../crdt/registry/replicas.ts';
+import { type AgentRecord, anyReplicaOf, type JsonSchema } from '../../crdt/registry/record.ts';
 
 /** A method of an agent, in the form that LLM APIs and the Model Context Protocol accept. */
 export interface AgentTool {

@@ -4,7 +4,7 @@
  */
 import { isNonRetryable } from '../../base/thrown.ts';
 import { heldTask } from '../../protocols/coordination/primitives/tasks/ordered-tasks.ts';
-import { currentCall } from '../../protocols/messaging/current-call.ts';
+import { currentCall } from '../../protocols/messaging/invocation.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { callOfSender } from '../schedules/ringing.ts';
 import { inRun, type PlaceInRun } from '../workflows/tenure.ts';

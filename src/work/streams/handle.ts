@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { closable } from '../../base/runtime/closable.ts';
-import { ifHandlerThrows } from '../../protocols/messaging/current-call.ts';
+import { ifHandlerThrows } from '../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions, parseReply } from '../../protocols/store/store.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';

@@ -1,6 +1,15 @@
 /** The names and bytes of the objects in an archive (docs/protocol/archive.md). Pure. */
-import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
-import { bool, digest, type Field, list, record, uint, type ValueOf } from '../../../base/encoding/byte-records.ts';
+import {
+  bool,
+  digest,
+  type Field,
+  list,
+  Reader,
+  record,
+  uint,
+  type ValueOf,
+  Writer,
+} from '../../../base/encoding/byte-fields.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
