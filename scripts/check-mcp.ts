@@ -15,7 +15,7 @@ import { serveControl } from '../src/admin.ts';
 import { connectControl } from '../src/control/client.ts';
 import { createMesh } from '../src/index.ts';
 import { type HttpOptions, serveHttp } from '../src/integrations/mcp/http.ts';
-import { Session } from '../src/integrations/sessions/session.ts';
+import { CodingSession } from '../src/integrations/sessions/session.ts';
 import type { WebServer } from '../src/integrations/web/server.ts';
 import { fixtureServer } from '../test/integrations/mcp/fixture-server.ts';
 
@@ -48,7 +48,8 @@ const directory = mkdtempSync(join(tmpdir(), 'quorate-mcp-'));
 const secret = 'of this run';
 const mesh = await createMesh({ mesh: 'lab' });
 const control = await serveControl(mesh, { directory });
-const open = (agent: string): Session => new Session({ agent, owner: agent }, () => connectControl(control.path));
+const open = (agent: string): CodingSession =>
+  new CodingSession({ agent, owner: agent }, () => connectControl(control.path));
 const serve = (more: Partial<HttpOptions> = {}): Promise<WebServer> =>
   serveHttp({ port: 0, secret, idleMs: 600_000, open, ...more });
 const [ours, fixtures] = [await serve(), await serve({ serverFor: fixtureServer })];

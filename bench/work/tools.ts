@@ -1,13 +1,13 @@
 /** Measures how much of a model's context the names, descriptions and schemas of the `quorate mcp` tools take. */
 import { Client, InMemoryTransport } from '@modelcontextprotocol/client';
 import { mcpServer } from '../../src/integrations/mcp/server.ts';
-import { Session } from '../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../src/integrations/sessions/session.ts';
 
 /** The tokenizer o200k counts 718 tokens where this gives 739. */
 const charactersPerToken = 4;
 
 export async function toolFigures(): Promise<Record<string, number>> {
-  const session = new Session({ agent: 'bench', owner: 'bench' }, async () => {
+  const session = new CodingSession({ agent: 'bench', owner: 'bench' }, async () => {
     throw new Error('Listing the tools must not contact a node.');
   });
   const [ours, theirs] = InMemoryTransport.createLinkedPair();

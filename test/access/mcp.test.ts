@@ -8,7 +8,7 @@ import { serveControl } from '../../src/admin.ts';
 import { connectControl } from '../../src/control/client.ts';
 import { type AccessGrant, createMesh, type Mesh } from '../../src/index.ts';
 import { serveHttp } from '../../src/integrations/mcp/http.ts';
-import { Session } from '../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../src/integrations/sessions/session.ts';
 import type { WebServer } from '../../src/integrations/web/server.ts';
 import { badTokens, others } from './scene.ts';
 
@@ -55,7 +55,7 @@ beforeEach(async () => {
   mesh = await createMesh();
   const control = await serveControl(mesh, { directory });
   const connect = () => connectControl(control.path);
-  const open = (agent: string) => new Session({ agent, owner: agent }, connect);
+  const open = (agent: string) => new CodingSession({ agent, owner: agent }, connect);
   server = await serveHttp({ port: 0, secret: 'secret', idleMs: 600_000, open, control, grants: { connect } });
   for (const name of ['ada', 'bob']) {
     await mesh.registry.register(`chat/${name}`, (_, { subject }) => `hello ${subject}`, { capabilities: [name] });

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { QuorateError } from '../../base/errors.ts';
 import { option, text, wholeFrom } from '../../control/field.ts';
-import type { Session } from '../../integrations/sessions/session.ts';
+import type { CodingSession } from '../../integrations/sessions/session.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 
@@ -47,7 +47,7 @@ export const mcp = command({
 });
 
 /** Serves one session over stdio until the host closes standard input. */
-async function serveHost(session: Session, interrupted: AbortSignal): Promise<void> {
+async function serveHost(session: CodingSession, interrupted: AbortSignal): Promise<void> {
   const [{ serveStdio }, { mcpServer }] = await Promise.all([
     import('@modelcontextprotocol/server/stdio'),
     import('../../integrations/mcp/server.ts'),

@@ -9,7 +9,7 @@ import { refuseInternal } from '../internal-names.ts';
 import { type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { needOf, type Offer, offerSchema, readMessages } from '../serving/messages.ts';
-import { Session } from '../serving/session.ts';
+import { ServingSession } from '../serving/session.ts';
 import { Worker } from '../serving/worker.ts';
 
 const offerList: Kind<readonly Offer[]> = {
@@ -18,7 +18,7 @@ const offerList: Kind<readonly Offer[]> = {
 };
 
 /** The open sessions of this process. */
-const sessions = new Map<string, Session>();
+const sessions = new Map<string, ServingSession>();
 const keyOf = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
 const needsOf = (offers: readonly Offer[]) => offers.map(({ type, name }) => needOf(type, name)) as [Need];
 
@@ -38,7 +38,7 @@ const open = operation({
     // It begins with a type, so that `send` has a verb to check.
     const id = `${offers[0]?.type}.${randomUUID()}`;
     const key = keyOf(mesh.id, client?.subject, id);
-    const session = new Session(mesh, new Worker(client));
+    const session = new ServingSession(mesh, new Worker(client));
     const unmark = client && fairnessOf(mesh).markAsWorker(client);
     // At once, also while the stream waits for its reader.
     const end = (): void => {

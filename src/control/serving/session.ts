@@ -38,7 +38,7 @@ function define(mesh: Mesh, offer: Offer, workers: Workers): Undefine | Promise<
   return () => void workflow.dispose().catch(warnUnless(`ending the workflow '${name}'`, 'STOPPED'));
 }
 
-export class Session {
+export class ServingSession {
   readonly worker: Worker;
   /** Why the node has ended it. */
   failure: unknown;

@@ -4,7 +4,7 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { problemForClients, problemResponse } from '../http/problems.ts';
 import type { GrantedSessions } from '../sessions/granted.ts';
-import type { Session } from '../sessions/session.ts';
+import type { CodingSession } from '../sessions/session.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import { readJsonText } from '../web/requests.ts';
 import { plainJsonIn } from './lenient.ts';
@@ -12,7 +12,7 @@ import { plainJsonIn } from './lenient.ts';
 export interface ToolRequest {
   readonly text: string;
   readonly body: unknown;
-  readonly session: Session;
+  readonly session: CodingSession;
   /** Set for a client with a grant. The signal aborts when its token ends. */
   readonly grant?: { readonly signal: AbortSignal };
 }

@@ -12,7 +12,7 @@ import type { ControlClient } from '../../control/client.ts';
 import { answerHook } from '../repo/hook.ts';
 import { Checkout } from '../sessions/checkout.ts';
 import { GrantedSessions } from '../sessions/granted.ts';
-import type { Session } from '../sessions/session.ts';
+import type { CodingSession } from '../sessions/session.ts';
 import { Sessions, type SessionsOptions } from '../sessions/sessions.ts';
 import { hasToken } from '../web/requests.ts';
 import { type Answer, type Route, serveWeb, type WebServer } from '../web/server.ts';
@@ -33,14 +33,14 @@ export interface HttpOptions extends SessionsOptions {
   /** The node that checks grants, and the usual queue of their sessions. Without it, only the secret is accepted. */
   readonly grants?: { connect(): Promise<ControlClient>; readonly queue?: string | undefined };
   /** Creates the MCP server for a session. Default: `mcpServer`. */
-  readonly serverFor?: (session: Session) => McpServer;
+  readonly serverFor?: (session: CodingSession) => McpServer;
 }
 
 export async function serveHttp(served: HttpOptions): Promise<WebServer> {
   const { port, secret, control, grants, serverFor = mcpServer, ...options } = served;
   const sessions = new Sessions(options);
   await sessions.resume();
-  const handler = createMcpHandler(({ authInfo }) => serverFor(authInfo?.extra?.['session'] as Session), {
+  const handler = createMcpHandler(({ authInfo }) => serverFor(authInfo?.extra?.['session'] as CodingSession), {
     maxRequestBodySize: maxBodyBytes,
   });
   const calls = new OpenCalls();

@@ -1,7 +1,7 @@
 /** Starts the server for all coding agents on this machine, for `quorate mcp --http` and `quorate up --mcp`. */
 import { randomBytes } from 'node:crypto';
 import { chooseNode } from '../../control/shell/running-node.ts';
-import { Session } from '../sessions/session.ts';
+import { CodingSession } from '../sessions/session.ts';
 import { type HttpOptions, serveHttp } from './http.ts';
 
 const secretVariable = 'QUORATE_MCP_SECRET';
@@ -22,8 +22,8 @@ export interface Asked {
   readonly queue?: string | undefined;
 }
 
-export const sessionOf = ({ node, queue }: Asked, agent: string, owner: string = crypto.randomUUID()): Session =>
-  new Session({ agent, owner, queue }, async () => (await chooseNode(node)).client);
+export const sessionOf = ({ node, queue }: Asked, agent: string, owner: string = crypto.randomUUID()): CodingSession =>
+  new CodingSession({ agent, owner, queue }, async () => (await chooseNode(node)).client);
 
 /** Additional settings for a node that serves coding agents in its own process. */
 export interface Own {
@@ -35,7 +35,7 @@ export interface Own {
 export async function serveTools(port: number, asked: Asked, own?: Own): Promise<ToolServer> {
   const given = process.env[secretVariable];
   const secret = given ?? randomBytes(24).toString('base64url');
-  const open = (agent: string, id?: string): Session => sessionOf(asked, agent, id);
+  const open = (agent: string, id?: string): CodingSession => sessionOf(asked, agent, id);
   const grants = { connect: async () => (await chooseNode(asked.node)).client, queue: asked.queue };
   const server = await serveHttp({ port, secret, idleMs, open, grants, ...own });
   return {

@@ -2,7 +2,7 @@
 import { McpServer } from '@modelcontextprotocol/server';
 import { version } from '../../base/version.ts';
 import { readableReply } from '../../control/shell/readable.ts';
-import type { Session } from '../sessions/session.ts';
+import type { CodingSession } from '../sessions/session.ts';
 import { refusal, type Tool } from '../sessions/tool.ts';
 import { lenient } from './lenient.ts';
 import { agents } from './tools/agents.ts';
@@ -14,7 +14,7 @@ const instructions =
 
 const tools: Readonly<Record<string, Tool>> = { ...files, ...tasks, ...agents };
 
-export function mcpServer(session: Session): McpServer {
+export function mcpServer(session: CodingSession): McpServer {
   const server = new McpServer({ name: 'quorate', version }, { instructions });
   for (const [name, { description, input, isReadOnly = false, run }] of Object.entries(tools)) {
     const annotations = isReadOnly ? { annotations: { readOnlyHint: true } } : {};
@@ -42,7 +42,7 @@ export function mcpServer(session: Session): McpServer {
 }
 
 /** Returns a warning about lost claims and tasks. Every reply starts with it, as the agent may still be using them. */
-function lost(session: Session): string {
+function lost(session: CodingSession): string {
   const names = session.takeLost();
   return names.length === 0
     ? ''

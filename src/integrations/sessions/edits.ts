@@ -8,7 +8,7 @@
 import { warnUnless, whenSettled } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { few } from '../../control/text.ts';
-import type { HeldClaim, Session } from './session.ts';
+import type { CodingSession, HeldClaim } from './session.ts';
 
 /** The maximum number of paths in one claim. */
 const maxPaths = 64;
@@ -19,14 +19,14 @@ const manyHeld = 16;
 export type Editor = string | undefined;
 
 export class Edits {
-  readonly #session: Session;
+  readonly #session: CodingSession;
   #held: readonly HeldClaim[] = [];
   readonly #files = new Map<Editor, ReadonlySet<string>>();
   /** The files that `drop` took from each editor. */
   readonly #dropped = new Map<Editor, Set<string>>();
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(session: Session) {
+  constructor(session: CodingSession) {
     this.#session = session;
   }
 

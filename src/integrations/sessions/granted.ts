@@ -7,7 +7,7 @@ import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { redacted } from '../../control/access/redact.ts';
 import type { ControlClient } from '../../control/client.ts';
 import type { Principal, Value } from '../../index.ts';
-import { Session } from './session.ts';
+import { CodingSession } from './session.ts';
 
 /** A node accepts 64 connections, each with 64 open requests. Most are left to the node's own user. */
 const most = { sessions: 24, sessionsOfSubject: 4, requestsOfSession: 8 };
@@ -15,7 +15,7 @@ const most = { sessions: 24, sessionsOfSubject: 4, requestsOfSession: 8 };
 type Client = Pick<Principal, 'subject' | 'limits'>;
 
 interface Link extends Client {
-  readonly session: Session;
+  readonly session: CodingSession;
   /** Is not confined to the grant. */
   readonly node: ControlClient;
   readonly over: AbortController;
@@ -36,7 +36,7 @@ export class GrantedSessions {
   readonly #idleMs: number;
   readonly #links = new Map<string, Link>();
   /** Sessions without a connection, which have yet to report what they lost. */
-  readonly #closed = new LRUCache<string, Session>({ max: 1_000 });
+  readonly #closed = new LRUCache<string, CodingSession>({ max: 1_000 });
   #opening: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
@@ -83,7 +83,8 @@ export class GrantedSessions {
       this.#makeRoom('sessions', 'sessions with grants', () => true);
       const connect = async (): Promise<ControlClient> => confined(this.#links.get(key)?.node ?? node, token);
       const session =
-        this.#closed.get(key) ?? new Session({ agent: client.subject, owner: crypto.randomUUID(), queue }, connect);
+        this.#closed.get(key) ??
+        new CodingSession({ agent: client.subject, owner: crypto.randomUUID(), queue }, connect);
       const idle = setTimeout(() => (session.isAsking ? idle.refresh() : over.abort()), this.#idleMs).unref();
       const link: Link = { ...client, session, node, over, idle, requests: new Set() };
       this.#links.set(key, link);

@@ -48,7 +48,7 @@ export interface HeldClaim {
   release(): Promise<void>;
 }
 
-export class Session {
+export class CodingSession {
   /** Claims with the same owner never conflict. */
   readonly owner: string;
   /** The name that other agents see. */
@@ -69,7 +69,7 @@ export class Session {
   #asking = 0;
 
   constructor(
-    { owner, agent, queue }: Pick<Session, 'owner' | 'agent'> & { readonly queue?: string | undefined },
+    { owner, agent, queue }: Pick<CodingSession, 'owner' | 'agent'> & { readonly queue?: string | undefined },
     connect: () => Promise<ControlClient>,
   ) {
     this.owner = owner;

@@ -8,7 +8,7 @@ import { isQuorateError } from '../../base/errors.ts';
 import { isAlive } from '../../control/shell/process-state.ts';
 import { Checkout } from './checkout.ts';
 import { Edits } from './edits.ts';
-import type { Session } from './session.ts';
+import type { CodingSession } from './session.ts';
 import { type SavedSession, SessionFile } from './session-file.ts';
 
 /** Each session has its own connection to the node, which accepts 64. */
@@ -20,7 +20,7 @@ const lookEveryMs = 1_000;
 export interface Known {
   readonly agent: string;
   readonly id: string | undefined;
-  readonly session: Session;
+  readonly session: CodingSession;
   readonly edits: Edits;
   readonly idle: NodeJS.Timeout;
   pid?: number;
@@ -38,7 +38,7 @@ export interface SessionsOptions {
   /** A session that has been idle for this long releases its claims and tasks. */
   readonly idleMs: number;
   /** Creates a session. `id` is the session id assigned by the agent's host. */
-  readonly open: (agent: string, id?: string) => Session;
+  readonly open: (agent: string, id?: string) => CodingSession;
   /** The file that persists the sessions' claims across restarts. */
   readonly file?: string | undefined;
 }

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { isQuorateError } from '../../base/errors.ts';
 import { few } from '../../control/text.ts';
-import type { Session } from './session.ts';
+import type { CodingSession } from './session.ts';
 
 /** Hosts give up on a tool after a minute. */
 export const longestWaitSeconds = 50;
@@ -15,7 +15,7 @@ export interface Tool<Fields extends z.ZodRawShape = z.ZodRawShape> {
   readonly input: Fields;
   readonly isReadOnly?: boolean;
   /** Returns the text that the model reads. `signal` aborts when the host stops waiting. */
-  run(session: Session, input: z.infer<z.ZodObject<Fields>>, signal: AbortSignal): Promise<string>;
+  run(session: CodingSession, input: z.infer<z.ZodObject<Fields>>, signal: AbortSignal): Promise<string>;
 }
 
 /** Declares a tool, and infers the input type of `run` from its fields. */

@@ -19,7 +19,7 @@ import { Guests } from './guests.ts';
 import type { InboundGate } from './inbound-gate.ts';
 import { isProbe, Probes } from './probes.ts';
 import { isUnsupported } from './protocol-choice.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 import type { Sessions } from './sessions.ts';
 import type { Streams } from './streams.ts';
 
@@ -71,12 +71,12 @@ export class Connections {
     );
   }
 
-  onAdmitted(session: Session): void {
+  onAdmitted(session: PeerSession): void {
     if (!this.#guests.leave(session)) this.probes.onPeer(session.connection);
   }
 
   /** Reports whether the application has streams of its own on the connection. */
-  isUsed({ connection }: Session): boolean {
+  isUsed({ connection }: PeerSession): boolean {
     return connection.streams.some(
       ({ protocol }) => protocol !== '' && !this.#isForMembers(protocol) && !isProbe(protocol),
     );
@@ -104,7 +104,7 @@ export class Connections {
   }
 
   /** Returns why a libp2p peer that is not a Quorate node could not stay as a guest. */
-  #guestRefusal({ peer, admission }: Session, address: string): QuorateError {
+  #guestRefusal({ peer, admission }: PeerSession, address: string): QuorateError {
     const denial = this.#port.denial(peer);
     if (denial !== undefined) return refusalError('NOT_ALLOWED', denial, 'us', address);
     if (admission.trusted)
@@ -121,7 +121,7 @@ export class Connections {
     return membersOnly.test(protocol) || this.#port.streams.handles(protocol);
   }
 
-  #mayUse(session: Session, protocol: string): boolean {
+  #mayUse(session: PeerSession, protocol: string): boolean {
     if (protocol === helloProtocol || session.admission.admitted) return true;
     return session.trusted && !this.#isForMembers(protocol);
   }
@@ -145,7 +145,7 @@ export class Connections {
     stream.addEventListener('close', () => this.#guests.used(session), { once: true });
   }
 
-  #acceptGuest(session: Session): boolean {
+  #acceptGuest(session: PeerSession): boolean {
     if (session.isGuest) return true;
     if (!this.#guests.enter(session)) return false;
     this.probes.onPeer(session.connection);
@@ -163,7 +163,7 @@ export class Connections {
     else this.#port.gate.awaitHello(session);
   }
 
-  async #openHello(session: Session): Promise<void> {
+  async #openHello(session: PeerSession): Promise<void> {
     try {
       session.startHello(await session.connection.newStream(helloProtocol));
     } catch (error) {

@@ -1,6 +1,6 @@
 /** Guests: trusted peers that use identify, ping or the application's protocols, and have not said hello. */
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 
 /**
  * Connected libp2p peers that are not members. A further one replaces an idle one, or is refused.
@@ -15,14 +15,14 @@ const againMs = 1_000;
 export class Guests {
   readonly #clock: Clock;
   /** In order of their last use. */
-  readonly #timers = new Map<Session, Timer>();
+  readonly #timers = new Map<PeerSession, Timer>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Gives the peer a slot, if necessary that of the guest that has been idle longest. False if all are busy. */
-  enter(session: Session): boolean {
+  enter(session: PeerSession): boolean {
     if (this.#timers.has(session)) return true;
     if (this.#timers.size >= maxGuests) {
       const idle = [...this.#timers.keys()].find(({ connection }) => connection.streams.length === 0);
@@ -35,17 +35,17 @@ export class Guests {
   }
 
   /** Restarts a guest's idle time. Does nothing for other peers. */
-  used(session: Session): void {
+  used(session: PeerSession): void {
     if (this.leave(session)) this.#arm(session, idleGuestMs);
   }
 
   /** Frees the slot of a peer that has gone or become a member. Returns whether it had one. */
-  leave(session: Session): boolean {
+  leave(session: PeerSession): boolean {
     this.#timers.get(session)?.cancel();
     return this.#timers.delete(session);
   }
 
-  #arm(session: Session, delayMs: number): void {
+  #arm(session: PeerSession, delayMs: number): void {
     const check = (): void => {
       if (session.connection.streams.length > 0) this.#arm(session, againMs);
       else this.#evict(session);
@@ -53,7 +53,7 @@ export class Guests {
     this.#timers.set(session, this.#clock.after(delayMs, check));
   }
 
-  #evict(session: Session): void {
+  #evict(session: PeerSession): void {
     this.leave(session);
     void session.close();
   }

@@ -6,7 +6,7 @@ import { subnetOf } from '../../base/identity/subnet.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { PendingConnections } from '../admission/pending-connections.ts';
 import { Allowances } from '../limits/allowance.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 
 /**
  * The rate and burst of connections from one network address, behind which many nodes may start.
@@ -37,7 +37,7 @@ export class InboundGate {
   }
 
   /** Holds a slot for a secured connection while it waits for the peer's hello. */
-  awaitHello(session: Session): void {
+  awaitHello(session: PeerSession): void {
     const lose = (): void => session.abort('it was evicted for other connections that are waiting for admission');
     const leave = this.#pending.enter(originOf(session.connection.remoteAddr), lose);
     if (leave === undefined) lose();

@@ -31,7 +31,7 @@ import { notConnected, unanswered } from '../network-errors.ts';
 import { type Reach, reaches, reachOf } from '../reach.ts';
 import { remoteHostOf } from './connection.ts';
 import { ChannelConnection, maxRelayedFrameBytes, type RelayedConnections } from './relay-transport.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
 /** `relayProtocol` runs from the requesting node to the relay, and `visitProtocol` from the relay to the target. */
@@ -109,7 +109,7 @@ export class Relays implements RelayedConnections {
   }
 
   /** Updates the chosen relays after a connection has opened or closed. Keeps usable relays, and replaces lost ones. */
-  update(changed: Session): void {
+  update(changed: PeerSession): void {
     const isMissing = this.#chosen.length < wantedRelays && mayRelay(changed);
     if (!isMissing && !this.#chosen.includes(changed.peer)) return;
     const { sessions, rng } = this.#port;
@@ -222,7 +222,7 @@ export class Relays implements RelayedConnections {
 }
 
 /** Returns whether a connection carries a relayed connection, on either side of the relay. */
-export function isCarrier({ channels }: Session): boolean {
+export function isCarrier({ channels }: PeerSession): boolean {
   return [...channels].some(({ protocol }) => protocol === relayProtocol || protocol === visitProtocol);
 }
 
@@ -231,11 +231,11 @@ export function reachOfAddress(address: string): Reach {
 }
 
 /** Returns whether the peer can be a relay. This node must have dialled it, which shows that other nodes can too. */
-function mayRelay(session: Session): boolean {
+function mayRelay(session: PeerSession): boolean {
   return session.relays && session.outbound && session.isUsable && !session.isRelayed;
 }
 
-function reachFrom({ connection }: Session): Reach {
+function reachFrom({ connection }: PeerSession): Reach {
   return reachOf(remoteHostOf(connection) ?? '127.0.0.1');
 }
 

@@ -36,12 +36,12 @@ const framesPerMinute = 60;
 /** How long a sibling has to answer a ping. */
 const pingTimeoutMs = 1_000;
 
-export type SessionOutcome =
+export type PeerSessionOutcome =
   | { readonly type: 'admitted' }
   | { readonly type: 'refused'; readonly code: RefusalCode; readonly detail: string; readonly by: 'us' | 'them' }
   | { readonly type: 'lost'; readonly why: string };
 
-export interface SessionPort {
+export interface PeerSessionPort {
   readonly clock: Clock;
   readonly mine: Hello;
   /** As in `Network.setKeys`. Empty if this node has no key. */
@@ -50,21 +50,21 @@ export interface SessionPort {
   readonly self: NodeId;
   /** Returns the rate limit for streams that the peer opens. */
   openings(peer: NodeId): Allowance;
-  sibling(session: Session): { readonly sibling: Sibling; readonly session: Session } | undefined;
+  sibling(session: PeerSession): { readonly sibling: Sibling; readonly session: PeerSession } | undefined;
   reportError(error: unknown, where: string): void;
-  onAdmitted(session: Session): void;
-  onRefused(session: Session, code: RefusalCode, detail: string, by: 'us' | 'them'): void;
-  onViolation(session: Session, reason: string): void;
+  onAdmitted(session: PeerSession): void;
+  onRefused(session: PeerSession, code: RefusalCode, detail: string, by: 'us' | 'them'): void;
+  onViolation(session: PeerSession, reason: string): void;
 }
 
-export class Session {
+export class PeerSession {
   readonly connection: Connection;
   readonly peer: NodeId;
   /** There is a relay between the two nodes. */
   readonly isRelayed: boolean;
   readonly admission: Admission;
   /** Resolves once, when it is known whether the connection is admitted. */
-  readonly outcome: Promise<SessionOutcome>;
+  readonly outcome: Promise<PeerSessionOutcome>;
   /** Resolves when the peer no longer waits for admission: there is an outcome, or it is a guest. */
   readonly waited: Promise<unknown>;
   /** Resolves when the connection is gone. */
@@ -75,14 +75,14 @@ export class Session {
   readonly frameMemory = new FrameMemory();
   /** The mesh dialled it, as opposed to the application or the peer. Without a member at its end it is of no use. */
   isForMesh = false;
-  readonly #port: SessionPort;
+  readonly #port: PeerSessionPort;
   readonly #gate: ProtocolGate | undefined;
   readonly #becameGuest = Promise.withResolvers<void>();
   readonly #gone = Promise.withResolvers<void>();
-  #resolveOutcome: (outcome: SessionOutcome) => void = () => undefined;
+  #resolveOutcome: (outcome: PeerSessionOutcome) => void = () => undefined;
   #isGuest = false;
   #channel: Libp2pChannel | undefined;
-  #sibling: Session | undefined;
+  #sibling: PeerSession | undefined;
   #pongWaiters: ((answered: boolean) => void)[] = [];
   #byeReceived = false;
   #closing = false;
@@ -92,7 +92,7 @@ export class Session {
   #over = false;
   #ended: Promise<void> | undefined;
 
-  constructor(connection: Connection, peer: NodeId, port: SessionPort) {
+  constructor(connection: Connection, peer: NodeId, port: PeerSessionPort) {
     this.connection = connection;
     this.peer = peer;
     this.isRelayed = relayOf(connection.remoteAddr.toString()) !== undefined;

@@ -10,7 +10,7 @@ import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duplicate, type Sibling } from '../admission/handshake.ts';
 import { Allowances } from '../limits/allowance.ts';
-import { Session, type SessionPort } from './session.ts';
+import { PeerSession, type PeerSessionPort } from './session.ts';
 
 /** The rate and burst of streams that one peer may open. Each costs about as much as ten small calls. */
 const streamsPerSecond = 500;
@@ -21,21 +21,21 @@ const streamBurst = 1_000;
  */
 const silentMs = 30_000;
 
-export interface SessionsPort extends Omit<SessionPort, 'sibling' | 'openings' | 'onAdmitted'> {
+export interface SessionsPort extends Omit<PeerSessionPort, 'sibling' | 'openings' | 'onAdmitted'> {
   /** The most peers connected at a time. */
   readonly maxPeers: number;
   /** Reports whether a connection has channels. */
-  isUsed(session: Session): boolean;
+  isUsed(session: PeerSession): boolean;
   /** `first` when the peer was not connected before. */
-  onAdmitted(session: Session, first: boolean): void;
+  onAdmitted(session: PeerSession, first: boolean): void;
   /** An admitted connection is gone; `last` when no other with the peer is left. */
-  onGone(session: Session, last: boolean): void;
+  onGone(session: PeerSession, last: boolean): void;
 }
 
 export class Sessions {
   readonly #port: SessionsPort;
-  readonly #byConnection = new Map<Connection, Session>();
-  readonly #byPeer = new Map<NodeId, Set<Session>>();
+  readonly #byConnection = new Map<Connection, PeerSession>();
+  readonly #byPeer = new Map<NodeId, Set<PeerSession>>();
   /** Peers that `onAdmitted` announced and `onGone` has not. */
   readonly #connected = new Set<NodeId>();
   readonly #openings: Allowances;
@@ -45,7 +45,7 @@ export class Sessions {
     this.#openings = new Allowances(port.clock, streamsPerSecond, streamBurst);
   }
 
-  get all(): readonly Session[] {
+  get all(): readonly PeerSession[] {
     return [...this.#byConnection.values()];
   }
 
@@ -57,26 +57,26 @@ export class Sessions {
     return this.#connected.has(peer);
   }
 
-  of(connection: Connection): Session | undefined {
+  of(connection: Connection): PeerSession | undefined {
     return this.#byConnection.get(connection);
   }
 
-  ofPeer(peer: NodeId): readonly Session[] {
+  ofPeer(peer: NodeId): readonly PeerSession[] {
     return [...(this.#byPeer.get(peer) ?? [])];
   }
 
   /** Returns the best usable connection to a peer. */
-  live(peer: NodeId): Session | undefined {
-    let found: Session | undefined;
+  live(peer: NodeId): PeerSession | undefined {
+    let found: PeerSession | undefined;
     for (const session of this.#byPeer.get(peer) ?? []) {
       if (session.isUsable && (found === undefined || this.#rank(session) >= this.#rank(found))) found = session;
     }
     return found;
   }
 
-  add(connection: Connection): Session {
+  add(connection: Connection): PeerSession {
     const peer = connection.remotePeer.toString() as NodeId;
-    const session = new Session(connection, peer, {
+    const session = new PeerSession(connection, peer, {
       ...this.#port,
       sibling: (asking) => this.#siblingOf(asking),
       openings: (admitted) => this.#openings.of(admitted),
@@ -108,7 +108,7 @@ export class Sessions {
     this.#port.onGone(session, last);
   }
 
-  #onAdmitted(session: Session): void {
+  #onAdmitted(session: PeerSession): void {
     const first = !this.#connected.has(session.peer);
     this.#connected.add(session.peer);
     this.#port.onAdmitted(session, first);
@@ -119,14 +119,14 @@ export class Sessions {
   }
 
   /** Aborts an older connection if it is dead. A peer that reconnects may have lost it without this side noticing. */
-  async #dropSilent(session: Session): Promise<void> {
+  async #dropSilent(session: PeerSession): Promise<void> {
     // Ping three times, because either side may be busy for a moment.
     for (let pings = 0; pings < 3; pings++) if (!session.admitted || (await session.ping())) return;
     session.abort('it does not answer, and its peer connected anew');
   }
 
   /** Returns the session to evict: the one that has been silent for longest, or `newcomer` if none is silent. */
-  #leastWanted(newcomer: Session): Session {
+  #leastWanted(newcomer: PeerSession): PeerSession {
     let found = newcomer;
     for (const session of this.#byConnection.values()) {
       if (session.admitted && session.heardAt < found.heardAt) found = session;
@@ -143,7 +143,7 @@ export class Sessions {
     }
   }
 
-  #siblingOf(session: Session): { readonly sibling: Sibling; readonly session: Session } | undefined {
+  #siblingOf(session: PeerSession): { readonly sibling: Sibling; readonly session: PeerSession } | undefined {
     for (const other of this.ofPeer(session.peer)) {
       const theirs = other.admission.theirs;
       const mine = session.admission.theirs;
@@ -159,7 +159,7 @@ export class Sessions {
   }
 
   /** Ranks a connection, identically at both ends: direct before relayed, then dialled by the lower id first. */
-  #rank(session: Session): number {
+  #rank(session: PeerSession): number {
     return (session.isRelayed ? 0 : 2) + (session.outbound === this.#port.self < session.peer ? 1 : 0);
   }
 }

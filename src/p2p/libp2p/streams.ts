@@ -8,7 +8,7 @@ import type { Channel, ChannelLimits } from '../network.ts';
 import { unreachable, unsupported } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';
 import { isUnsupported } from './protocol-choice.ts';
-import type { Session } from './session.ts';
+import type { PeerSession } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
 export interface StreamsPort {
@@ -58,7 +58,7 @@ export class Streams {
     }
   }
 
-  async open(session: Session, protocol: string, signal: AbortSignal | undefined): Promise<Channel> {
+  async open(session: PeerSession, protocol: string, signal: AbortSignal | undefined): Promise<Channel> {
     const { peer } = session;
     const maxFrameBytes = this.#handlers.get(protocol)?.limits.maxFrameBytes ?? defaultMaxFrameBytes;
     try {
@@ -78,7 +78,7 @@ export class Streams {
    * Reports whether a connection has channels. This includes streams that libp2p has accepted but not yet passed on,
    * because the peer may already be sending on them.
    */
-  isUsed({ channels, connection }: Session): boolean {
+  isUsed({ channels, connection }: PeerSession): boolean {
     const isComing = (stream: Stream): boolean => this.#handlers.has(stream.protocol) && !this.#taken.has(stream);
     return channels.size > 0 || connection.streams.some(isComing);
   }
@@ -90,7 +90,7 @@ export class Streams {
     else stream.abort(ending());
   }
 
-  #accept(protocol: string, handler: Handler, stream: Stream, session: Session): void {
+  #accept(protocol: string, handler: Handler, stream: Stream, session: PeerSession): void {
     const { peer } = session;
     const open = handler.open.get(peer) ?? 0;
     if (open >= handler.limits.maxInboundPerPeer) {
@@ -112,7 +112,7 @@ export class Streams {
     }
   }
 
-  #newChannel(stream: Stream, session: Session, maxFrameBytes: number, onEnd: () => void): Libp2pChannel {
+  #newChannel(stream: Stream, session: PeerSession, maxFrameBytes: number, onEnd: () => void): Libp2pChannel {
     const hooks: ChannelHooks = {
       clock: this.#port.clock,
       memory: session.frameMemory,

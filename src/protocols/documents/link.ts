@@ -13,7 +13,7 @@ import type { Channel } from '../../p2p/network.ts';
 import { DocumentChannel } from './document-channel.ts';
 import { encodeFrame, type Frame } from './frames.ts';
 import { LoadPermits } from './load-permits.ts';
-import type { Session } from './session.ts';
+import type { SyncSession } from './session.ts';
 
 /** A channel that has been silent this long is closed if nothing uses it, and replaced if something waits for it. */
 const watchMs = 60_000;
@@ -39,7 +39,7 @@ export interface LinkParts {
 export class Link {
   readonly peer: NodeId;
   /** By the name of the document. */
-  readonly sessions = new Map<string, Session>();
+  readonly sessions = new Map<string, SyncSession>();
   readonly serving = new LoadPermits(maxLoaded);
   readonly visiting = new LoadPermits(maxLoaded);
   /** When an attempt to open the channel first failed. Undefined once there is a channel. */

@@ -18,7 +18,7 @@ import type { Link } from './link.ts';
 import type { Broadcaster, LoadedDocument } from './loaded-document.ts';
 import { around, maxNeighbours, neighboursOf } from './neighbours.ts';
 import { PeerBackoffs } from './peer-backoffs.ts';
-import { type Ending, Session } from './session.ts';
+import { type Ending, SyncSession } from './session.ts';
 
 /** A link to a former neighbour stays this long. Nodes disagree briefly about who the holders are. */
 const graceMs = 5_000;
@@ -41,7 +41,7 @@ export interface PeersParts {
 }
 
 interface PeerSession {
-  readonly session: Session;
+  readonly session: SyncSession;
   readonly link: Link;
   /** When this node last wanted the session. Undefined if only the peer ever did: then it is the peer's to end. */
   wantedAt: number | undefined;
@@ -64,7 +64,7 @@ export class Peers implements Broadcaster {
   readonly #toFetch = new Set<NodeId>();
   /** A node that has all of this node's copy, for as long as it has this stamp. */
   #deliveredTo: { readonly peer: NodeId; readonly stamp: number } | undefined;
-  #turn: { readonly session: Session; readonly until: number } | undefined;
+  #turn: { readonly session: SyncSession; readonly until: number } | undefined;
   #hasAnswer = false;
 
   /** `reconcile` is called when it is time to decide again. */
@@ -76,7 +76,7 @@ export class Peers implements Broadcaster {
     this.backoffs = new PeerBackoffs(parts.rng, (peer) => parts.holders.stampOf(name, peer));
   }
 
-  sessions(): Session[] {
+  sessions(): SyncSession[] {
     return [...this.#sessions.values()].map(({ session }) => session);
   }
 
@@ -94,7 +94,7 @@ export class Peers implements Broadcaster {
   }
 
   update(update: Uint8Array, origin: unknown): void {
-    if (!(origin instanceof Session) || origin.peer !== this.#deliveredTo?.peer) this.#deliveredTo = undefined;
+    if (!(origin instanceof SyncSession) || origin.peer !== this.#deliveredTo?.peer) this.#deliveredTo = undefined;
     let frame: Uint8Array | undefined;
     for (const { session } of this.#sessions.values()) {
       if (session === origin) continue;
@@ -115,7 +115,7 @@ export class Peers implements Broadcaster {
   /** Adds a session that the peer has joined, or that this node is about to. */
   add(link: Link, wire: DocumentChannel): PeerSession {
     const { peer } = link;
-    const session: Session = new Session({
+    const session: SyncSession = new SyncSession({
       name: this.#name,
       peer,
       wire,
@@ -247,7 +247,7 @@ export class Peers implements Broadcaster {
     }
   }
 
-  #onAnswer(session: Session, isWhole: boolean): void {
+  #onAnswer(session: SyncSession, isWhole: boolean): void {
     this.heardAt = this.#parts.clock.now();
     if (!isWhole) {
       this.#turn = { session, until: this.heardAt + turnMs };

@@ -18,7 +18,7 @@ import type { Permit } from './load-permits.ts';
 import { LoadedDocument, type LoadedDocumentParts } from './loaded-document.ts';
 import type { Opening } from './parts.ts';
 import { Peers, type PeersParts } from './peers.ts';
-import type { Session } from './session.ts';
+import type { SyncSession } from './session.ts';
 
 /** How long `close` waits for peers to confirm the last changes. The exchange goes on afterwards. */
 const closeTimeoutMs = 2_000;
@@ -261,8 +261,8 @@ export class Room {
 
   /** Returns a check of whether a round trip has passed on each session. It begins them, also on later sessions. */
   #confirm(): () => boolean {
-    const trips = new WeakMap<Session, number>();
-    const isConfirmed = (session: Session): boolean => {
+    const trips = new WeakMap<SyncSession, number>();
+    const isConfirmed = (session: SyncSession): boolean => {
       const trip = trips.get(session) ?? session.confirm();
       trips.set(session, trip);
       return session.isConfirmed(trip);

@@ -18,7 +18,7 @@ import type { LoadedDocument } from './loaded-document.ts';
 /** `lost` means that the channel has ended. */
 export type Ending = { readonly reason: LeaveReason; readonly by: 'us' | 'them' } | { readonly reason: 'lost' };
 
-export interface SessionParts {
+export interface SyncSessionParts {
   readonly name: string;
   readonly peer: NodeId;
   readonly wire: DocumentChannel;
@@ -30,11 +30,11 @@ export interface SessionParts {
   readonly onEnd: (ending: Ending) => void;
 }
 
-export class Session {
+export class SyncSession {
   readonly peer: NodeId;
   /** Whether this node has ever had all that the peer has. */
   hasAnswer = false;
-  readonly #parts: SessionParts;
+  readonly #parts: SyncSessionParts;
   /** Undefined until the document is loaded. */
   #loaded: LoadedDocument | undefined;
   #hasHeard = false;
@@ -51,7 +51,7 @@ export class Session {
   #pongOwed: number | undefined;
   #hasSentSincePing = false;
 
-  constructor(parts: SessionParts) {
+  constructor(parts: SyncSessionParts) {
     this.peer = parts.peer;
     this.#parts = parts;
   }

@@ -12,7 +12,7 @@ import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { connectControl } from '../../../src/control/client.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { serveHttp } from '../../../src/integrations/mcp/http.ts';
-import { Session } from '../../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../../src/integrations/sessions/session.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
 
 let directory: string;
@@ -21,7 +21,8 @@ let control: ControlServer;
 let server: WebServer;
 
 async function serve(idleMs: number): Promise<WebServer> {
-  const open = (agent: string): Session => new Session({ agent, owner: agent }, () => connectControl(control.path));
+  const open = (agent: string): CodingSession =>
+    new CodingSession({ agent, owner: agent }, () => connectControl(control.path));
   return serveHttp({ port: 0, secret: 'open sesame', idleMs, open });
 }
 
@@ -64,7 +65,8 @@ it('gives back what a session holds that asks nothing any more', async () => {
 });
 
 it('says when its port is taken', async () => {
-  const open = (): Session => new Session({ agent: 'ada', owner: 'ada' }, () => connectControl(control.path));
+  const open = (): CodingSession =>
+    new CodingSession({ agent: 'ada', owner: 'ada' }, () => connectControl(control.path));
   const second = serveHttp({ port: server.port, secret: 'open sesame', idleMs: 600_000, open });
   await expect(second).rejects.toThrow(/is in use by another process\. .*choose another port/);
 });

@@ -9,12 +9,12 @@ import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { connectControl } from '../../../src/control/client.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { mcpServer } from '../../../src/integrations/mcp/server.ts';
-import { Session } from '../../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../../src/integrations/sessions/session.ts';
 
 let directory: string;
 let mesh: Mesh;
 let control: ControlServer;
-const sessions: Session[] = [];
+const sessions: CodingSession[] = [];
 
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-mcp-'));
@@ -42,7 +42,7 @@ class Agent {
 
 async function sessionOf(name: string): Promise<Agent> {
   const agent = new Agent();
-  const session = new Session({ agent: name, owner: name }, () => connectControl(control.path));
+  const session = new CodingSession({ agent: name, owner: name }, () => connectControl(control.path));
   const [ours, theirs] = InMemoryTransport.createLinkedPair();
   await mcpServer(session).connect(theirs);
   await agent.client.connect(ours);

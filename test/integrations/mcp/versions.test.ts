@@ -9,7 +9,7 @@ import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { connectControl } from '../../../src/control/client.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { serveHttp } from '../../../src/integrations/mcp/http.ts';
-import { Session } from '../../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../../src/integrations/sessions/session.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
 import { cli } from '../../programs.ts';
 
@@ -22,7 +22,8 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-mcp-'));
   mesh = await createMesh({ mesh: 'lab' });
   control = await serveControl(mesh, { directory });
-  const open = (agent: string): Session => new Session({ agent, owner: agent }, () => connectControl(control.path));
+  const open = (agent: string): CodingSession =>
+    new CodingSession({ agent, owner: agent }, () => connectControl(control.path));
   server = await serveHttp({ port: 0, secret: 'open sesame', idleMs: 600_000, open });
 });
 afterAll(async () => {

@@ -12,7 +12,7 @@ import { createMesh, type Mesh } from '../../../src/index.ts';
 import { serveHttp } from '../../../src/integrations/mcp/http.ts';
 import { hosts } from '../../../src/integrations/repo/hosts.ts';
 import { Checkout } from '../../../src/integrations/sessions/checkout.ts';
-import { Session } from '../../../src/integrations/sessions/session.ts';
+import { CodingSession } from '../../../src/integrations/sessions/session.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
 
 let folder: string;
@@ -23,7 +23,7 @@ let server: WebServer;
 let connect: () => Promise<ControlClient>;
 /** Which program runs the hooks. */
 let agent: string;
-const sessions = new Map<string, Session>();
+const sessions = new Map<string, CodingSession>();
 const headers = { authorization: 'Bearer open sesame' };
 
 beforeEach(async () => {
@@ -44,8 +44,8 @@ afterEach(async () => {
 });
 
 function serve(): Promise<WebServer> {
-  const open = (agent: string, id = agent): Session => {
-    const opened = new Session({ agent, owner: id }, () => connect());
+  const open = (agent: string, id = agent): CodingSession => {
+    const opened = new CodingSession({ agent, owner: id }, () => connect());
     sessions.set(id, opened);
     return opened;
   };
@@ -237,7 +237,7 @@ it('protects what is claimed in a submodule or below a link, until it is release
   writeFileSync(join(root, 'vendor/lib/.git'), 'gitdir: ../../.git/modules/vendor/lib\n');
   symlinkSync('src', join(root, 'lnk'));
   await tell('one', 'Stop');
-  const one = sessions.get('one') as Session;
+  const one = sessions.get('one') as CodingSession;
   for (const [claimed, file, released] of [
     ['vendor/lib/a.txt', 'vendor/lib/a.txt', './vendor//lib/a.txt'],
     ['vendor/', 'vendor/lib/b.txt', 'vendor'],

@@ -14,7 +14,7 @@ import {
 } from '../../../src/p2p/admission/handshake.ts';
 import { FrameParser } from '../../../src/p2p/libp2p/frames.ts';
 import { Guests } from '../../../src/p2p/libp2p/guests.ts';
-import type { Session } from '../../../src/p2p/libp2p/session.ts';
+import type { PeerSession } from '../../../src/p2p/libp2p/session.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 import { echo, echoProtocol, loopback, networkKey, otherKey, say, startNetwork, stockNode } from './stock-peers.ts';
 
@@ -114,14 +114,14 @@ it('a new guest takes the place of the one that is idle longest, and of none tha
     acceptAsGuest: vi.fn(),
     close: vi.fn(),
   }));
-  const all = made as unknown as Session[];
+  const all = made as unknown as PeerSession[];
   for (const guest of all.slice(0, 256)) expect(guests.enter(guest)).toBe(true);
-  guests.used(all[0] as Session);
+  guests.used(all[0] as PeerSession);
   made[1]?.connection.streams.push(1);
-  expect(guests.enter(all[256] as Session)).toBe(true);
+  expect(guests.enter(all[256] as PeerSession)).toBe(true);
   expect(made.flatMap(({ close }, at) => (close.mock.calls.length > 0 ? [at] : []))).toEqual([2]);
   for (const { connection } of made) connection.streams.push(1);
-  expect(guests.enter(all[257] as Session)).toBe(false);
+  expect(guests.enter(all[257] as PeerSession)).toBe(false);
   expect(made[257]?.acceptAsGuest).not.toHaveBeenCalled();
 });
 

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { plainValue } from '../../../control/json.ts';
 import type { ClaimStatus, TaskInfo } from '../../../index.ts';
-import type { Session } from '../../sessions/session.ts';
+import type { CodingSession } from '../../sessions/session.ts';
 import { claimed, tool, waitSeconds } from '../../sessions/tool.ts';
 
 const paths = z
@@ -39,7 +39,7 @@ export const files = {
   }),
 };
 
-export async function board(session: Session): Promise<string> {
+export async function board(session: CodingSession): Promise<string> {
   const [all, tasks] = await Promise.all([
     session.list<ClaimStatus>('claims'),
     session.list<TaskInfo>('tasks list', { queue: session.queue, state: 'running' }),

@@ -4,7 +4,7 @@ import type { TaskQuestion, TaskQueueStatus } from '../../../admin.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { plainValue, preview } from '../../../control/json.ts';
 import { plural } from '../../../control/text.ts';
-import type { Session, TaskAction } from '../../sessions/session.ts';
+import type { CodingSession, TaskAction } from '../../sessions/session.ts';
 import { longestWaitSeconds, tool, waitSeconds } from '../../sessions/tool.ts';
 
 /** A note is limited to 4 KiB. Longer text belongs in a file. */
@@ -62,19 +62,19 @@ export const tasks = {
 };
 
 /** Reminds the model of its other tasks. It may have forgotten them, or its host may have dropped the reply. */
-function others({ tasks: all }: Session, key?: string): string {
+function others({ tasks: all }: CodingSession, key?: string): string {
   const rest = all.filter((task) => task.key !== key);
   const named = rest.map((task) => `${task.key} (${plainValue(task.input).slice(0, 80)})`);
   return rest.length === 0 ? '' : `\nYou also have ${named.join(', ')}: give back what you do not work on.`;
 }
 
-async function isPaused(session: Session, signal: AbortSignal): Promise<boolean> {
+async function isPaused(session: CodingSession, signal: AbortSignal): Promise<boolean> {
   const all = await session.list<TaskQueueStatus>('tasks list', {}, signal);
   return all.some(({ queue, paused }) => queue === session.queue && paused);
 }
 
 async function ask(
-  session: Session,
+  session: CodingSession,
   task: string,
   question: string,
   seconds: number,
@@ -94,7 +94,7 @@ async function ask(
   }
 }
 
-function next({ paths }: Session, task: string, status: Exclude<Status, 'ask_human'>): string {
+function next({ paths }: CodingSession, task: string, status: Exclude<Status, 'ask_human'>): string {
   if (status === 'progress') return `Noted. Go on with task ${task}.`;
   const over = { done: 'is done', failed: 'has failed, and may be tried again', give_back: 'is free for others' }[
     status
