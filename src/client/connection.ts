@@ -34,7 +34,7 @@ export interface Reply {
 
 type Timer = ReturnType<typeof setTimeout> | undefined;
 
-/** For the token function, and again for the node's first frame. */
+/** The token function gets this long to answer, and the node as long again for its first frame. */
 const attemptMs = 10_000;
 /** Addresses that have never worked count as wrong after so many tries of each. */
 const doubtfulRounds = 5;
@@ -63,19 +63,19 @@ const isJwt = (given: unknown): given is string => typeof given === 'string' && 
 export class Connection {
   status: ClientStatus = 'connecting';
   error: QuorateError | undefined;
-  /** Of the latest connection. Undefined until there was one. */
+  /** The terms that the node stated for the latest connection. They are undefined before the first one. */
   terms: Ready | undefined;
-  /** Called when the status or the error has changed. They must not throw. */
+  /** These listeners run when the status or the error has changed. They must not throw. */
   readonly listeners = new Set<() => void>();
-  /** By the id of their request. They get undefined when the connection is lost. */
+  /** The receivers of replies, by request id. Each gets undefined when the connection is lost. */
   readonly receivers = new Map<number, (reply: Reply | undefined) => void>();
   readonly #urls: readonly string[];
   readonly #source: ClientOptions['token'];
   readonly #backoff = backoff(5_000);
-  /** It is kept across connections, since the server that grants tokens may be the one that was lost. */
+  /** The token is kept across connections, since the server that grants tokens may be the one that was lost. */
   #token: string | undefined;
   #socket: WebSocket | undefined;
-  /** Counts the attempts that have ended. What an earlier one still reports is ignored. */
+  /** Counts the connection attempts that have ended, so that their late events can be ignored. */
   #attempt = 0;
   #refusals = 0;
   #steadyAt = Number.POSITIVE_INFINITY;
@@ -104,7 +104,7 @@ export class Connection {
     if (this.status !== 'closed') this.#hangUp('closed', error);
   }
 
-  /** Resolves when further requests go out under a fresh token, with whether that differs from the last. */
+  /** Resolves when further requests go out under a fresh token. The result says whether the token has changed. */
   async renew(): Promise<boolean> {
     const token = await this.#fetchToken();
     if (token === this.#token) return false;
@@ -193,7 +193,7 @@ export class Connection {
   }
 
   #begin(terms: Ready): void {
-    // Each subject has its own keys, so what is sent again would happen twice.
+    // Idempotency keys belong to a subject, so a request that is resent under another subject would run twice.
     if (this.terms !== undefined && this.terms.subject !== terms.subject) {
       this.close(
         new QuorateError('NOT_PERMITTED', 'The new token has another subject. Open a new connection.', {

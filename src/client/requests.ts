@@ -1,4 +1,4 @@
-/** Carries requests and loops across connections: what is sent again, and when a caller stops waiting. */
+/** Carries requests and streams across connections. It decides which are resent, and when a caller stops waiting. */
 import { QuorateError } from '../base/errors.ts';
 import type { Backoff } from '../base/runtime/backoff.ts';
 import type { ClientCallOptions, RequestOptions } from './client.ts';
@@ -6,7 +6,7 @@ import { after, backoff, type Connection, errorOf, type Ready, type Reply } from
 import { read, write } from './json.ts';
 import { positions } from './resuming.ts';
 
-/** A read that is missing here only gets a key, which the node ignores. */
+/** These routes only read, and need no idempotency key. An unlisted read gets a key, which the node ignores. */
 const reads = /\/(get|list|info|status|result|attach|show|steps|input|questions)$/;
 
 export class Requests {
@@ -14,7 +14,7 @@ export class Requests {
   readonly #offlineMs: number;
   /** `randomUUID` is missing in pages without TLS. */
   readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join('');
-  /** The last write of each thing whose writes keep their order. It resolves with whether the next may follow. */
+  /** A lane keeps the writes to one resource in order. Its last write resolves with whether the next may follow. */
   readonly #lanes = new Map<string, Promise<unknown>>();
   #count = 0;
 
@@ -23,7 +23,7 @@ export class Requests {
     this.#offlineMs = offlineMs;
   }
 
-  /** Like `ask`, but it is sent only when the earlier requests of its lane have ended. An append fails with those. */
+  /** Sends a request once the earlier requests of its lane have ended. An append fails if they have failed. */
   inOrder<T>(lane: string, route: string, args: object, options?: ClientCallOptions): Promise<T> {
     const before = this.#lanes.get(lane);
     const answer = this.ask<T>(route, args, options, before);
@@ -32,7 +32,7 @@ export class Requests {
       return status === 'fulfilled' || route !== 'streams/append';
     });
     this.#lanes.set(lane, last);
-    // A promise of its own, so that a failure that nobody awaits is still reported.
+    // The caller gets a separate promise, so that a failure that nobody awaits is still reported.
     return answer.then();
   }
 
@@ -105,7 +105,7 @@ interface Asked {
   readonly id: number;
   readonly route: string;
   readonly isWrite: boolean;
-  /** Whether it outlasts any outage, once the client has been connected. */
+  /** Whether the request outlasts any outage, once the client has been connected. */
   readonly isPatient: boolean;
   readonly offlineMs: number;
 }
@@ -116,7 +116,7 @@ class Exchange {
   readonly #asked: Asked;
   readonly #signal: AbortSignal | undefined;
   readonly #deadline: ReturnType<typeof after>;
-  /** Undefined stands for the loss of the connection. Credit bounds their number. */
+  /** The unread replies, whose number is bounded by credit. Undefined stands for the loss of the connection. */
   readonly #replies: (Reply | undefined)[] = [];
   #failure: { readonly error: unknown } | undefined;
   #resolve: (() => void) | undefined;
@@ -140,7 +140,7 @@ class Exchange {
     });
   }
 
-  /** Returns false if there is no connection. */
+  /** Sends the request, or returns false if there is no connection. */
   send(args: string, key?: string): boolean {
     this.#check();
     const connection = this.#connection;
@@ -205,7 +205,7 @@ class Exchange {
       isTurn = true;
       this.#wake();
     });
-    // An outage counts for all that wait in a lane at once.
+    // An outage counts against all requests of a lane at once, not against one after another.
     while (!isTurn) await (this.#connection.status === 'connected' ? this.#statusChange() : this.connected());
   }
 

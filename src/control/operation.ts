@@ -27,7 +27,7 @@ export interface OperationContext {
   /** Aborts when the caller cancels or disconnects. The operation then releases what it holds. */
   readonly signal: AbortSignal;
   readonly facts: Facts;
-  /** Set if the caller has a grant. */
+  /** The caller's principal, if it has a grant. */
   readonly client?: Principal | undefined;
   /** The value of `--scope`, for an operation that has it. */
   readonly scope?: 'cluster' | 'zone' | undefined;
@@ -146,17 +146,17 @@ export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T
 export interface AccessRule<Input> {
   /** Returns the input as this client may use it, such as with a key of its own. It comes before `needs`. */
   confine?(input: Input, client: Principal): Input;
-  /** All of them must be granted. */
+  /** Returns the permissions that this input needs. The client must have all of them. */
   needs(input: Input): readonly [Need, ...Need[]];
   /** Describes `needs` in the reference, if the verb or the resource depends on the input. */
   readonly help?: string;
-  /** For a list: what a client needs in order to see an item. `limit` then counts only those. */
+  /** Returns the permissions needed to see one item of a list. `limit` then counts only the visible items. */
   needsFor?(item: object): readonly Need[];
-  /** The fields of a reply, or of each of its items, that may tell of others. */
+  /** These fields are removed from a reply, or from each of its items, because they may reveal other subjects. */
   readonly hidden?: readonly string[];
 }
 
-/** As the name of a `Need`: it is met only by a grant of the empty prefix. */
+/** A `Need` with this name is met only by a grant of the empty prefix. */
 export const allNames = '';
 
 type Naming<Field extends string> = { readonly [Name in Field]?: string | readonly string[] };

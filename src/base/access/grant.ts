@@ -102,7 +102,7 @@ function rulesFor(
 }
 
 export function allows(grant: AccessGrant, { verb, resource, name: wanted, part = '' }: Need): boolean {
-  // A2A keeps the messages of all its clients there.
+  // A2A keeps the messages of all its clients in this queue and these streams.
   if (resource === 'tasks' ? wanted === 'a2a' : resource === 'streams' && wanted?.startsWith('a2a/')) return false;
   const rules = rulesFor(grant[resource], verb, wanted);
   if (verb === 'call') {

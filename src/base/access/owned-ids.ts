@@ -20,7 +20,7 @@ export const startSuffix = '.start';
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
 export const offeredKey = (key: string): string => `\t${key}`;
 
-/** No text of a client gives the key of another subject or of a member, nor the ticket of an outbox. */
+/** Returns a call's idempotency key. Hashing keeps it apart from the keys of other subjects, members and outboxes. */
 export const callKeyOf = (subject: string | undefined, key: string): string =>
   offeredKey(digestOf(JSON.stringify([subject, key])).slice(1));
 
@@ -34,7 +34,7 @@ export function agentOfRun(id: string): string | undefined {
   return id.indexOf('/') < slash && /^[^:]+:[^:]+$/.test(id.slice(slash + 1)) ? id.slice(0, slash) : undefined;
 }
 
-/** How the keys of a subject's tasks and the ids of its runs begin. No prefix begins with another. */
+/** Returns the prefix of a subject's task keys and run ids. No prefix begins with another. */
 export const prefixOfSubject = (subject: string): string => `~${short(subject)}:`;
 
 export const taskKeyOf = (subject: string, key: string): string =>

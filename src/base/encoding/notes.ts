@@ -13,7 +13,7 @@ export const notedField = 'quorate.value';
 
 const key = Symbol();
 
-/** Anybody may have written it. */
+/** Returns the note on a value. Anybody may have written it, so its fields must be checked. */
 export const noteOf = (value: object): Fields | undefined => (value as { [key]?: Fields })[key];
 
 export const withNote = <T>(value: T, note: Value): T =>

@@ -24,7 +24,7 @@ export function copyPayload(value: unknown): unknown {
 function copy(value: unknown, depth: number): unknown {
   if (typeof value === 'object') return value === null ? null : withNote(copyObject(value, depth), noteOf(value));
   if (typeof value === 'function' || typeof value === 'symbol') throw new Unsupported(`a ${typeof value}`);
-  // It is encoded in a tag, which is a level.
+  // A bigint is encoded in a tag, which counts as a level.
   if (typeof value === 'bigint' && depth > maxDepth) throw new Unsupported();
   return value;
 }
@@ -40,7 +40,7 @@ function copyObject(value: object, depth: number): unknown {
   return prototype === Object.prototype ? copyFields(copyOwnFields(value), depth) : copyInstance(value, depth);
 }
 
-/** Also fills holes with undefined. */
+/** Copies the items of a list, and fills its holes with undefined. */
 function copyItems(list: unknown[], depth: number): unknown[] {
   let index = 0;
   try {
@@ -75,7 +75,7 @@ function copyInstance(value: object, depth: number): unknown {
   if (value instanceof Map) return copyMap(value, depth);
   if (isError(value)) {
     const thrown = describeThrown(value);
-    copy(thrown, depth + 1); // It may nest too deeply.
+    copy(thrown, depth + 1); // The error may nest too deeply.
     return reviveThrown(thrown);
   }
   const names = checkedGetters(value);

@@ -67,7 +67,7 @@ export interface Reading {
 /** No byte counts as more items. */
 const itemsPerByte = 32;
 const shortKey = 32;
-/** In a head, it stands for an indefinite length, and `stop` then ends the content. */
+/** This value in an item's head stands for an indefinite length. `stop` then ends the content. */
 const indefinite = 31;
 const stop = 0xff;
 /** The replacement character. Decoding produces it for invalid UTF-8, but valid text may also contain it. */
@@ -270,7 +270,7 @@ export class PayloadReader {
   }
 
   #big(depth: number): bigint {
-    this.#enter(depth); // It is written with a tag, which is a level.
+    this.#enter(depth); // A bigint is written with a tag, which is a level.
     this.#at += 8;
     return this.#buffer.readBigUInt64BE(this.#at - 8);
   }
@@ -352,7 +352,7 @@ export class PayloadReader {
       const isPlain = initial >> 5 === 3 && !(this.#anyForm && (initial & 31) === indefinite);
       const key = isPlain ? this.#name(this.#argument(initial & 31)) : this.#oddKey(initial, depth);
       if (typeof key !== 'string') {
-        // It is a Map after all. Its keys count as items.
+        // The record has turned out to be a Map, whose keys count as items.
         if (Object.keys(record).length !== index) throw new MalformedFrame('A field comes twice.');
         this.#items -= index;
         return this.#map(count, depth, [...Object.keys(record), key], [...Object.values(record), this.#item(depth)]);
@@ -404,7 +404,7 @@ export class PayloadReader {
   }
 
   #error(raise: Raise, depth: number): Value {
-    // Its description holds no errors and no getters, so that weighing it is safe.
+    // An error's description holds no errors and no getters, so that weighing it is safe.
     this.#raise = undefined;
     const thrown = this.#item(depth);
     this.#raise = raise;

@@ -298,7 +298,7 @@ export class PayloadWriter {
         this.u8(0xf7);
         return;
       case 'bigint':
-        if (depth >= maxDepth) throw new Unsupported(); // Its tag is a level.
+        if (depth >= maxDepth) throw new Unsupported(); // A bigint's tag is a level.
         this.#bigint(value);
         return;
       case 'object':

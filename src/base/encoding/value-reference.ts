@@ -19,7 +19,7 @@ const marker = 0xff;
 const length = 1 + 32 + 4;
 const digestLength = 32;
 
-/** For large values that validators compare, the SHA-256 of their canonical form. It follows their reference. */
+/** The SHA-256 of the canonical form of each large value that validators compare. It follows the value's reference. */
 export const digests = new WeakMap<Uint8Array, Uint8Array>();
 
 export function encodeReference({ hash, bytes }: ValueReference, digest?: Uint8Array): Uint8Array {

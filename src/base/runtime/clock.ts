@@ -50,7 +50,7 @@ export const realClock: Clock = {
     let timer: NodeJS.Timeout;
     const set = (waitMs: number): void => {
       timer = setTimeout(look, Math.min(waitMs, longestTimeoutMs));
-      timer.unref?.(); // In a browser it is a number.
+      timer.unref?.(); // In a browser the timer is a number.
     };
     // The delay is negative if the timer became due while the process was paused. Node warns about negative delays.
     set(delayMs >= longWaitMs ? delayMs + earlyMs : Math.max(0, delayMs));

@@ -12,9 +12,9 @@ const restMs = 250;
 
 export class Semaphore {
   #count: number;
-  /** Negative while more slots are held than there are. */
+  /** The number of free slots. It is negative while more slots are held than there are. */
   #free: number;
-  /** When the last free slot was last held. */
+  /** The latest time at which all slots were held. */
   #fullAt = Number.NEGATIVE_INFINITY;
   readonly #watcher: SemaphoreWatcher | undefined;
   readonly #waiters = new Set<() => void>();

@@ -8,11 +8,11 @@ import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 import type { Mesh } from '../../node/mesh.ts';
 
-/** What one connection or request holds. */
+/** A place is the share of its subject's limits that one connection or request holds. */
 export interface Place {
   /** Counts bytes of the request. Throws `PAYLOAD_TOO_LARGE` or `RATE_LIMITED`. */
   take(bytes: number): void;
-  /** Idempotent. */
+  /** Frees the place. A second call does nothing. */
   leave(): void;
 }
 
@@ -20,7 +20,7 @@ type Counted = 'connections' | 'openRequests';
 type Client = Pick<Principal, 'subject' | 'limits'>;
 
 const burstSeconds = 10;
-/** Beyond this, the subject that came first gets a fresh burst. */
+/** With more subjects than this, the oldest one's bucket is dropped, which gives it a fresh burst. */
 const maxSubjects = 50_000;
 const mostOfWorker = 16_384;
 
@@ -32,7 +32,7 @@ function beyond({ limits }: Client, limit: keyof ClientLimits, retryAfterMs = 1_
 export class Fairness {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #open = new Map<string, Record<Counted | 'bytes', number>>();
-  /** They outlast connections, so that connecting again gives no fresh burst. */
+  /** The subjects' token buckets outlast connections, so that connecting again gives no fresh burst. */
   readonly #rates = new Map<string, TokenBucket>();
   /** How many sessions each subject serves. */
   readonly #workers = new Map<string, number>();
@@ -41,7 +41,7 @@ export class Fairness {
     this.#clock = clock;
   }
 
-  /** The defaults are meant for users. They are lifted for this subject until the returned function is called. */
+  /** Lifts the default limits, which are meant for users, for this subject until the returned function is called. */
   markAsWorker({ subject }: Client): () => void {
     const count = (change: number): void => {
       const sessions = (this.#workers.get(subject) ?? 0) + change;

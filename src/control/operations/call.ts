@@ -98,7 +98,7 @@ const keyed = requiredOption('--agent <id>', 'the id of the agent: KIND/KEY', te
 /** Criteria may select any agent. */
 const calling = needs('call', 'agents', 'agent', 'method');
 
-/** What programs do with agents, each with replies of one shape. */
+/** These operations call agents for programs. Unlike the command, each has replies of only one shape. */
 export const calls: readonly Operation[] = [
   operation({
     name: 'agents call',
@@ -229,7 +229,7 @@ async function callAgain(
     if (!method.endsWith(startSuffix)) await ofKind.call(agent, message, { ...options, method: method + startSuffix });
     return await ofKind.call(agent, message, options);
   } catch (error) {
-    // That this attempt has done nothing says nothing about the first.
+    // The first attempt may have run, even though this one has not.
     throw isQuorateError(error, 'REJECTED') || isQuorateError(error, 'NOT_DELIVERED') ? notRepeated(error) : error;
   }
 }

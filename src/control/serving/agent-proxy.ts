@@ -1,4 +1,4 @@
-/** Stands in for a plain agent of a client, and for the plain methods of any of its agents. */
+/** Forwards calls to serving clients: those of a registered agent, and those of a kind's non-durable methods. */
 import { setTimeout } from 'node:timers/promises';
 import { ignoring, warnUnless, whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ interface CallContext {
 }
 export type Invoke = (message: object, signal: AbortSignal, services: Services) => Promise<unknown>;
 
-/** How often a node that stands by looks into its own copy of the registry. */
+/** A standby node checks its own copy of the registry at this interval, to see whether the agent's id is free. */
 const standByMs = 100;
 
 export function methodProxy({ type: of, name, methods }: Offer<'agent' | 'kind'>, method: string, invoke: Invoke) {
@@ -24,7 +24,7 @@ export function methodProxy({ type: of, name, methods }: Offer<'agent' | 'kind'>
   };
 }
 
-/** An item is answered when the reader has room for it. */
+/** Yields the client's items. Each is acknowledged only when the reader has room, which gives backpressure. */
 async function* streamed(message: object, signal: AbortSignal, invoke: Invoke): AsyncGenerator<unknown, void> {
   const { readable, writable } = new TransformStream();
   const [writer, left] = [writable.getWriter(), new AbortController()];
@@ -62,7 +62,7 @@ export class Running {
   }
 }
 
-/** An id has one node. While that is another, this one stands by. */
+/** Registers the client's agent. If another node holds the id, this node stands by until the id is free. */
 export async function defineAgent(mesh: Mesh, offer: Offer<'agent'>, workers: Workers): Promise<Undefine> {
   const { type, name, methods, ...rest } = offer;
   const running = new Running();

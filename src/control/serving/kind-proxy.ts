@@ -1,4 +1,4 @@
-/** Stands in for a client's agents for each key. An instance stays with one worker for as long as that serves. */
+/** Forwards the calls of a kind's agents to serving clients. An agent keeps its worker while the worker serves. */
 import { warnUnless } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { durableCode, HostLost } from '../../base/forwarding.ts';
@@ -67,7 +67,10 @@ class Instance {
     return this.#worker === undefined || !this.#workers.has(this.#worker);
   }
 
-  /** Chooses the worker, and returns what that must know. Without durable methods, it keeps the state between calls. */
+  /**
+   * Chooses the worker, and returns the fields that tell it about this agent. The worker keeps the state of an agent
+   * without durable methods between calls, so that state is sent only after a move.
+   */
   #place(): object {
     const { id: agent, state } = this.#context;
     const moves = this.#mustMove;
@@ -76,7 +79,7 @@ class Instance {
   }
 
   readonly #invoke: Invoke = async (message, signal, more) => {
-    // A worker that drains may still save.
+    // The draining worker may still save state, so the agent moves only after its calls have ended.
     while (this.#mustMove && !this.#isDurable && this.#running.size > 0) await this.#running.ended();
     signal.throwIfAborted();
     const place = this.#place();
@@ -93,7 +96,7 @@ class Instance {
     }
   };
 
-  /** The state in the worker is back at the last save, and the lists must match it. */
+  /** Rolls the lists back to the last save, because the worker has done the same with the state. */
   #restoreLists(error: unknown): void {
     for (const [name, length] of this.#unsaved) {
       if (length < 0) this.#context.fail(error);
@@ -156,7 +159,7 @@ class Instance {
       },
       'stream.write': (name: string, value: unknown) => void writer(name).write(value),
       'stream.end': (name: string) => writer(name).end(),
-      // A run may write it again, and otherwise fails it.
+      // A run may retry the stream, so its writer is only released. Otherwise the run fails the stream.
       'stream.fail': (name: string, error: unknown) =>
         token === undefined ? writer(name).fail(errorIn(error)) : writer(name)[Symbol.asyncDispose](),
     };

@@ -1,4 +1,4 @@
-/** What a serving client sends (docs/protocol/serving.md). The public API checks the ranges of the options. */
+/** The schemas of a serving client's messages (docs/protocol/serving.md). The public API checks options' ranges. */
 import * as v from 'valibot';
 import type { Need } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -24,7 +24,7 @@ const ofAgents = {
   description,
   capabilities: v.exactOptional(v.array(v.string())),
   timeoutMs: number,
-  /** A function has one method, with the empty name. */
+  /** An agent that is a plain function has one method, whose name is empty. */
   methods: notAList(
     v.record(
       v.string(),
@@ -41,7 +41,7 @@ export const offerSchema = v.variant('type', [
     idleMs: v.number(),
     concurrency: number,
     initialState: v.exactOptional(fields),
-    /** The fields that watchers see, each with its value for a state that lacks it. */
+    /** The state fields that watchers see, each with its default value. */
     publish: v.exactOptional(fields),
   }),
   v.strictObject({

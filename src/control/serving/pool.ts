@@ -1,4 +1,4 @@
-/** The clients of one node that serve one name. The node defines what the latest of them offers, while there is one. */
+/** A pool holds the workers that serve one name on one node. The node defines the offer of the newest worker. */
 import { isDeepStrictEqual } from 'node:util';
 import { warnUnless, whenSettled } from '../../base/catching.ts';
 import type { Offer } from './messages.ts';
@@ -7,7 +7,7 @@ import type { Worker } from './worker.ts';
 /** The workers behind one definition. */
 export interface Workers {
   has(worker: Worker): boolean;
-  /** Returns the least busy one. Equals take turns. */
+  /** Returns the worker with the fewest open invocations. Ties are broken round-robin. */
   pick(): Worker | undefined;
 }
 
@@ -20,14 +20,14 @@ export class Pool {
   readonly #members = new Map<Worker, Offer>();
   #defined: { readonly offer: Offer; readonly undefine: Undefine } | undefined;
   #changing = Promise.resolve();
-  #turn = 0;
+  #picks = 0;
 
   constructor(define: Define, onEmpty: () => void) {
     this.#define = define;
     this.#onEmpty = onEmpty;
   }
 
-  /** Rejects if the node refuses the definition. */
+  /** Adds a worker, and makes its offer the definition. Rejects if the node refuses that definition. */
   join(worker: Worker, offer: Offer): Promise<void> {
     const same = [this.#defined?.offer, ...this.#members.values()].find((one) => isDeepStrictEqual(one, offer));
     this.#members.set(worker, same ?? offer);
@@ -63,7 +63,7 @@ export class Pool {
       const all = [...this.#members.keys()].filter(has);
       const least = Math.min(...all.map(({ load }) => load));
       const best = all.filter(({ load }) => load === least);
-      return best[this.#turn++ % best.length];
+      return best[this.#picks++ % best.length];
     };
     this.#defined = { offer, undefine: await this.#define(offer, { has, pick }) };
   }

@@ -41,8 +41,8 @@ class RunProxy {
   readonly #target: Target;
   readonly #id: number;
   readonly #over = Promise.withResolvers<void>();
-  /** For each turn that the client owes, what takes its calls. */
-  readonly #owed: ((calls: readonly FlowCall[]) => void)[] = [];
+  /** The resolvers of the turns that the client has yet to send, oldest first. Turns arrive in that order. */
+  readonly #pendingTurns: ((calls: readonly FlowCall[]) => void)[] = [];
   readonly #withdrawals = new Map<number, () => Promise<void>>();
   #turns = Promise.resolve();
   #hasEnded = false;
@@ -56,7 +56,7 @@ class RunProxy {
     const start = { type: 'run', of: target.of, ...target.start, run, subject, version, now, token };
     this.#id = worker.begin(target.of, start, {
       ...target.scope?.(),
-      onTurn: (calls) => this.#owed.shift()?.(calls),
+      onTurn: (calls) => this.#pendingTurns.shift()?.(calls),
       onEnd: (outcome) => this.#end(outcome),
       onLost: () => void control.abandon(),
       onDrain: () => void control.handOver(),
@@ -70,7 +70,7 @@ class RunProxy {
   }
 
   #expectTurn(): void {
-    const turn = new Promise<readonly FlowCall[]>((resolve) => this.#owed.push(resolve));
+    const turn = new Promise<readonly FlowCall[]>((resolve) => this.#pendingTurns.push(resolve));
     this.#turns = this.#turns
       .then(async () => this.#take(await turn))
       .catch((error: unknown) => this.#end({ error: describeThrown(error) }));
@@ -94,7 +94,7 @@ class RunProxy {
 
   #end({ value, error }: { readonly value?: unknown; readonly error?: unknown }): void {
     this.#hasEnded = true;
-    for (const take of this.#owed.splice(0)) take([]);
+    for (const take of this.#pendingTurns.splice(0)) take([]);
     if (error === undefined) this.result.resolve(value);
     else this.result.reject(errorIn(error));
   }
@@ -133,7 +133,7 @@ class RunProxy {
     }
   }
 
-  /** A wait that loses a race leaves its signal to the next one. */
+  /** Lets the client withdraw a wait. The wait then loses a race, and so leaves its signal to the next wait. */
   #withdrawable(call: number, wait: Promise<unknown>): Promise<unknown> {
     const unwanted = Promise.withResolvers<void>();
     const race = this.#flow.race([wait, unwanted.promise]);
@@ -149,7 +149,7 @@ class RunProxy {
     try {
       return await this.#worker.invoke(of, { ...message, parent: this.#id, key, token, attempt }, signal, scope?.());
     } catch (error) {
-      // Once the run has left, the error is not recorded.
+      // A lost client is no failure of the step. The error waits until the run has left, so that it is not recorded.
       if (error instanceof HostLost) await this.#over.promise;
       throw error;
     }

@@ -1,4 +1,4 @@
-/** The life of one serving client on a node: its offers are defined, and later drained or lost. */
+/** A serving session defines one client's offers on this node, and removes them when the client drains or is lost. */
 import { warnUnless } from '../../base/catching.ts';
 import { forwarded, HostLost } from '../../base/forwarding.ts';
 import type { Value } from '../../base/value.ts';
@@ -10,7 +10,7 @@ import { Pool, type Undefine, type Workers } from './pool.ts';
 import { type Flow, forwardRun } from './run-proxy.ts';
 import type { Worker } from './worker.ts';
 
-/** Work tends to call what is in an earlier stage. So that begins first, and ends last. */
+/** Offers of a later stage tend to call those of an earlier one, so earlier stages start first and end last. */
 const stages = [['agent'], ['kind'], ['workflow', 'queue']] as const;
 const poolsByNode = new WeakMap<Mesh['access'], Map<string, Pool>>();
 
@@ -40,7 +40,7 @@ function define(mesh: Mesh, offer: Offer, workers: Workers): Undefine | Promise<
 
 export class ServingSession {
   readonly worker: Worker;
-  /** Why the node has ended it. */
+  /** The error with which the node has ended the session, if any. */
   failure: unknown;
   readonly #mesh: Mesh;
   readonly #served: { readonly type: Offer['type']; leave(): Promise<void> }[] = [];

@@ -1,4 +1,4 @@
-/** One serving client: the invocations that it owes, and the messages that wait for it. */
+/** A worker stands for one serving client. It tracks the client's open invocations, and queues messages for it. */
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
 import type { Principal } from '../../base/access/access.ts';
@@ -8,12 +8,12 @@ import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import { redacted } from '../access/redact.ts';
 import type { FlowCall, Message, Offer } from './messages.ts';
 
-/** What the code of an invocation may ask of the node. The public API checks the arguments. */
+/** Services are the functions of the node that an invocation may call. The public API checks their arguments. */
 export type Services = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 export interface Scope {
   readonly services?: Services;
-  /** Called when the invocation is over, however it has ended. */
+  /** Releases the scope's resources when the invocation ends, whatever its outcome. */
   close?(): void;
 }
 
@@ -37,11 +37,11 @@ const batchBytes = 64 * 1024;
 export const errorIn = (described: unknown): Error => reviveThrown(thrownIn(described));
 
 export class Worker {
-  /** From its latest request, since a renewal may change the grant. */
+  /** The principal of the client's latest request. A renewed token may change its grant. */
   client: Principal | undefined;
   isLost = false;
   readonly #open = new Map<number, Open>();
-  readonly #outbox: object[] = [];
+  readonly #unsent: object[] = [];
   #lastId = 0;
   #wake: (() => void) | undefined;
 
@@ -54,21 +54,21 @@ export class Worker {
   }
 
   send(message: object): void {
-    if (!this.isLost) this.#outbox.push(message);
+    if (!this.isLost) this.#unsent.push(message);
     this.#wake?.();
   }
 
-  /** Resolves with the next messages, or with none if it is lost. */
+  /** Resolves with the next batch of messages for the client. The batch is empty once the client is lost. */
   async next(): Promise<object[]> {
-    if (this.#outbox.length === 0 && !this.isLost) {
+    if (this.#unsent.length === 0 && !this.isLost) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
       await setImmediate();
     }
     let [count, room] = [0, batchBytes];
-    while (count < this.#outbox.length && room > 0) room = roomAfter(this.#outbox[count++], room);
-    return this.#outbox.splice(0, count);
+    while (count < this.#unsent.length && room > 0) room = roomAfter(this.#unsent[count++], room);
+    return this.#unsent.splice(0, count);
   }
 
   begin(of: Offer['type'], message: object, invocation: Invocation): number {
@@ -85,7 +85,10 @@ export class Worker {
     open?.over.resolve();
   }
 
-  /** Rejects with what the code throws, or `HostLost`. After `signal` it still waits, as for a handler of this process. */
+  /**
+   * Runs code in the client, and rejects with the code's error or `HostLost`. `signal` only asks the code to stop: the
+   * promise still waits for its end, as it would for a local handler.
+   */
   invoke(of: Offer['type'], message: object, signal: AbortSignal, scope?: Scope): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.isLost) throw new HostLost(false);
@@ -135,10 +138,10 @@ export class Worker {
     }
   }
 
-  /** Hands over its runs of such offers, and resolves when it owes nothing for them. */
+  /** Hands over the client's runs of this type of offer, and resolves when no invocation of that type is open. */
   async drain(type: Offer['type']): Promise<void> {
-    const owed = () => [...this.#open.values()].filter(({ of }) => of === type);
-    for (let left = owed(); left.length > 0; left = owed()) {
+    const unfinished = () => [...this.#open.values()].filter(({ of }) => of === type);
+    for (let left = unfinished(); left.length > 0; left = unfinished()) {
       for (const { invocation } of left) invocation.onDrain?.();
       await Promise.all(left.map(({ over }) => over.promise));
     }
@@ -146,7 +149,7 @@ export class Worker {
 
   lose(): void {
     this.isLost = true;
-    this.#outbox.length = 0;
+    this.#unsent.length = 0;
     this.#wake?.();
     for (const [id, { invocation }] of this.#open) {
       invocation.onLost();

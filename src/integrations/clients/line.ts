@@ -7,22 +7,22 @@ import { type Problem, problemForClients, type Refusal, refusal } from '../http/
 import { authenticate } from '../web/requests.ts';
 import type { GatewaySettings } from './options.ts';
 
-/** What is spoken on a line. */
+/** A protocol defines the frames that travel on a line. */
 export interface Protocol {
   /** The subprotocol. */
   readonly name: string;
   /** A token that came with the address. */
   readonly token?: string | undefined;
-  /** By status, where they are not 4000 + status. */
+  /** The WebSocket close codes by HTTP status. The default is 4000 + status. */
   readonly closeCodes?: Readonly<Record<number, number>>;
   /** Returns the last frame of a connection that is refused or ended. */
   farewell(problem: Problem): string | Uint8Array;
-  /** May throw to refuse the client. */
+  /** Starts the protocol on a new line. It may throw to refuse the client. */
   open(line: Line): Speaker;
 }
 
 export interface Speaker {
-  /** May throw to end the line. */
+  /** Handles one frame. It may throw to end the line. */
   onMessage(data: Buffer, isBinary: boolean): void;
   onHeartbeat(): void;
   onClose(): void;
@@ -47,10 +47,13 @@ const owner: Account = {
 };
 export const accountOf = (client: Principal | undefined): Account => client ?? owner;
 
-/** With so many unread bytes, streams wait; the client is no longer heard; its subject gets only small frames. */
+/**
+ * The limits on unread bytes. At `full` streams wait, at `deaf` the node stops reading from the client, and at
+ * `ofSubject` all lines of the subject get only small frames.
+ */
 const backlog = { full: 64 * 1024, deaf: 2 ** 20, ofSubject: 32 * 2 ** 20 } as const;
 const smallFrame = 16 * 1024;
-/** What a waiting frame takes besides its content. */
+/** A queued frame takes this much memory besides its content. */
 const frameBytes = 512;
 const farewellMs = 500;
 
@@ -62,7 +65,7 @@ export const malformed = (why: string): Refusal =>
     reason: 'frame',
   });
 
-/** Says why, and closes the connection whether or not the client agrees. */
+/** Sends the error, and closes the connection whether or not the client agrees. */
 export function dismiss(ws: WebSocket, protocol: Protocol, error: unknown): void {
   const problem = problemForClients(error);
   ws.send(protocol.farewell(problem));
@@ -72,7 +75,7 @@ export function dismiss(ws: WebSocket, protocol: Protocol, error: unknown): void
 }
 
 export class Line {
-  /** Undefined for the server's own token. A renewal replaces it. */
+  /** The client's principal, or undefined for the server's own token. A renewal replaces it. */
   client: Principal | undefined;
   /** Resolves when the socket has closed. */
   readonly gone: Promise<void>;
@@ -132,7 +135,7 @@ export class Line {
     this.#parts.ws.send(bytes, { binary }, () => this.#count(-weight));
   }
 
-  /** Its pong shows that the client has read so far. */
+  /** Sends a ping, whose pong shows that the client has read all earlier frames. */
   ping(): void {
     if (this.#isOpen) this.#parts.ws.ping();
   }

@@ -1,4 +1,4 @@
-/** The protocol of `quorate/client`: the requests of one line, each with its own flow of replies. */
+/** Serves `quorate/client` (docs/protocol/clients.md): the requests of one line, each with its own flow control. */
 
 import { isAscii } from 'node:buffer';
 import { createHash } from 'node:crypto';
@@ -30,7 +30,7 @@ interface OpenRequest {
   /** The input as the grant has confined it. */
   readonly admitted: Input<Fields>;
   readonly over: AbortController;
-  /** Whether it goes on when the line is lost, so that its repeat finds the answer. */
+  /** Whether the request goes on when the line is lost, so that the client's retry finds the answer. */
   readonly outlivesLine: boolean;
   /** The batches that were sent, and have not been credited. */
   uncredited: number;
@@ -188,11 +188,11 @@ class Requests implements Speaker {
       operation = operationAt(frame.op, 'POST', settings.admin && client === undefined);
       const given = inputOfFields(operation, frame.args ?? {}, share);
       const asked = operation.isReading ? undefined : (frame.key ?? undefined);
-      // What can take its id from the key needs no record.
+      // An operation that derives its id from the key is idempotent, so the key need not be stored.
       const named =
         asked === undefined ? undefined : operation.repeatable?.(given, idOfKey(accountOf(client).subject, asked));
       const [input, key] = named === undefined ? [given, asked] : [named, undefined];
-      // Before a key is stored, or its answer is repeated.
+      // The grant is checked before a key is stored or a stored answer is replayed.
       const admitted = client === undefined ? input : admit(operation, input, client);
       const outlivesLine = key !== undefined && !operation.isStreamed;
       open = { id, operation, admitted, over: new AbortController(), outlivesLine, uncredited: 0 };
@@ -203,7 +203,7 @@ class Requests implements Speaker {
     } catch (error) {
       const hasFailed = open?.over.signal.aborted === false;
       open?.over.abort(error);
-      // Another node can complete what has failed only because this one stops.
+      // If a request has failed only because this node is stopping, another node can complete it.
       if (hasFailed && mesh.status().state !== 'running') throw leaving();
       this.#line.send(writeValue({ type: 'error', id, error: problemFor(client, operation, error) }));
     } finally {

@@ -26,7 +26,7 @@ export const problemFor = (client: Principal | undefined, operation: Operation |
 
 const jsonOf = (answer: unknown): string | undefined => (answer === undefined ? undefined : writeValue(answer));
 
-/** A class, because an object with a getter of its own is slow to make. */
+/** The context is a class, because an object literal with a getter is slow to create. */
 class Context implements OperationContext {
   readonly signal: AbortSignal;
   readonly client: Principal | undefined;
@@ -46,7 +46,9 @@ class Context implements OperationContext {
 export class Runner {
   readonly #mesh: Mesh;
   readonly #settings: KeySettings;
-  /** By whether they are kept in the zone, where a hybrid node has them without its link. */
+  /**
+   * The idempotency keys of the zone (true) and the cluster (false). A hybrid node reaches the zone's without its link.
+   */
   readonly #keys = new Map<boolean, IdempotencyKeys>();
   #facts: Facts | undefined;
   /** Gathering begins with the first operation that asks, as most handlers never need it. */

@@ -8,7 +8,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 
 /** A value is copied on its way, for example into a message and its reply, and the mesh needs 64 MiB itself. */
 const budget = Math.floor(Math.max(getHeapStatistics().heap_size_limit - 64 * 2 ** 20, 2 ** 20) / 4);
-/** So much is left to small requests while large ones are in progress. */
+/** Requests of up to `bytes` have a reserve, so that large requests cannot starve them. */
 const small = { bytes: 64 * 1024, reserve: 16 * 1024 * 1024 } as const;
 let taken = 0;
 
@@ -24,7 +24,7 @@ export class HeapShare {
     throw new QuorateError('PAYLOAD_TOO_LARGE', message, { limit: budget, reason: 'memory' });
   }
 
-  /** Throws like `check`, or `RATE_LIMITED` if other requests hold the room. */
+  /** Adds bytes to the share. Throws like `check`, or `RATE_LIMITED` if other requests hold the room. */
   take(bytes: number): void {
     if (this.#isReleased) return;
     this.check(bytes);
@@ -36,7 +36,7 @@ export class HeapShare {
     this.#held += bytes;
   }
 
-  /** Idempotent. */
+  /** Returns the share to the budget. A second call does nothing. */
   release(): void {
     this.#isReleased = true;
     taken -= this.#held;

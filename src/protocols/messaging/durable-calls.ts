@@ -11,7 +11,7 @@ import type { AgentHandler, MethodHandler } from './messaging.ts';
 import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
 
-/** False for an `offeredKey`. */
+/** Reports whether a key deduplicates calls of any method. An `offeredKey` counts only for durable methods. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
 
 /**
@@ -30,9 +30,9 @@ export interface DurableCall {
   readonly subject?: string | undefined;
 }
 
-/** Its methods reject with the error that the caller gets. */
+/** Stores durable calls, and awaits their results. Each method rejects with the error that the caller gets. */
 export interface DurableRuns {
-  /** Resolves with the id of the run. */
+  /** Stores the call, and resolves with the id of its run. */
   accept(call: DurableCall): Promise<string>;
   result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown>;
   /**
@@ -53,7 +53,10 @@ export function durableNameIn(
   return name.endsWith(startSuffix) && durableCodeOf(findMethod(handler, started)) ? started : undefined;
 }
 
-/** `sender` names a message that has no key, but is sent again until it is answered. */
+/**
+ * Stores a call as a run, and replies with the run's result or id. `sender` serves as the key of a message that has
+ * none, but is resent until it is answered.
+ */
 export async function answerDurably(
   runs: DurableRuns,
   invocation: Invocation,

@@ -34,7 +34,7 @@ export interface MessageHeader {
 
 /** A message header with the local time from which its timeout is measured. */
 export interface TimedHeader extends MessageHeader {
-  /** On the monotonic clock. */
+  /** The time at which the call began, on the monotonic clock. */
   readonly beganAt: number;
 }
 
@@ -89,7 +89,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   /** The telemetry span of the handler, if telemetry is on. */
   activity: Activity | undefined = undefined;
   readonly beganAt: number;
-  /** On the monotonic clock. Infinity for a stream without an overall deadline. */
+  /** The deadline is on the monotonic clock. It is Infinity for a stream without an overall deadline. */
   deadlineAt: number;
   phase: Phase = 'new';
   queue: AgentQueue | undefined = undefined;

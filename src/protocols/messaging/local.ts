@@ -13,9 +13,10 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { openedLater } from '../../base/runtime/closable.ts';
 import { neverUnhandled } from '../../base/runtime/emitter.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
@@ -36,7 +37,7 @@ import { type AgentLocator, type Located, Router } from './router.ts';
 import type { SendQueues } from './send-queues.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
 
-export interface LocalMessagingOptions {
+export interface LocalMessagingOptions extends Runtime {
   readonly self: NodeId;
   readonly registry: AgentLocator;
   readonly handlers: LocalHandlers;
@@ -45,16 +46,10 @@ export interface LocalMessagingOptions {
    * already has a match. Omit this if the registry is complete.
    */
   readonly seek?: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
-  readonly clock: Clock;
-  readonly rng: Rng;
   /** Overrides for the default limits. */
   readonly limits?: Partial<MessagingLimits>;
   readonly telemetry?: Telemetry | undefined;
   readonly receipts?: Receipts | undefined;
-  /**
-   * Receives errors that have no caller: from handlers of casts, from closing iterables, and from violated invariants.
-   */
-  readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
 }
 

@@ -46,7 +46,7 @@ export type ReplicaCriteria = { readonly kind: string; readonly id: readonly Age
 export const resendMs = 50;
 
 export class ManagedAgents {
-  /** Undefined while there are no managed agents. */
+  /** The manager is undefined while there are no managed agents. */
   manager: AgentManager | undefined;
   readonly #host: ManagedAgentsHost;
 

@@ -19,14 +19,14 @@ export class Outgoing implements TimedHeader {
   isForwarded = false;
   /** True if another replica can take the message, so that it need not wait for an agent that has just been lost. */
   hasSubstitutes = false;
-  /** Set by `SendQueues`, like `seq`. */
+  /** The `claimedAt` of the only registration that may take the message. `SendQueues` sets it, and `seq`. */
   claim: number | undefined = undefined;
   seq = 0;
   readonly callerAgent: AgentId | undefined;
   readonly subject: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
-  /** On the monotonic clock, like `deadlineAt`. */
+  /** `beganAt` and `deadlineAt` are on the monotonic clock. */
   readonly beganAt: number;
   readonly deadlineAt: number;
   readonly signal: AbortSignal | undefined;

@@ -29,7 +29,7 @@ export interface WakeAttempt {
   /** The registration that did not take the last message. */
   readonly refused: AgentAddress | undefined;
   isWanted(): boolean;
-  /** What delays the agent. */
+  /** The reason why the agent is not available yet. */
   why: string | undefined;
 }
 
@@ -70,7 +70,7 @@ interface SendQueue {
   /** Each with the function that ends its timer. */
   readonly waiting: Map<QueuedMessage, () => void>;
   readonly inFlight: Set<QueuedMessage>;
-  /** Where the last message went. */
+  /** The address to which the last message went. */
   address: AgentAddress | undefined;
   isFinding: boolean;
   /** The `seq` of the first message that `address` has refused. */

@@ -72,7 +72,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   readonly #maxAgents: number;
   /** The handlers of this process, for messaging. */
   readonly handlers: LocalHandlers;
-  /** Only in a mesh. */
+  /** Only the registry of a mesh has late entries. */
   late: LateEntries | undefined;
   readonly #own: OwnAgents<Custom>;
   readonly #writes: Writes<Custom>;
@@ -281,7 +281,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return this.view.count(this.#tests(criteria, options?.scope));
   }
 
-  /** Set by the supervised agents, which alone know what their kinds declare. */
+  /** Returns the replicas of a kind. Supervision sets this function, since it alone knows what kinds declare. */
   replicasOf: Replicas['of'] = () => [];
 
   tools(criteria?: Criteria, options?: QueryOptions): AgentTool[] {

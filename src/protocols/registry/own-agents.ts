@@ -16,9 +16,9 @@ export interface RegistrationOwner<Custom> {
 export class OwnRegistration<Custom> implements Registration<Custom> {
   readonly id: AgentId;
   readonly handler: AgentHandler;
-  /** Set by the registry. The last record stays readable after the registration ends. */
+  /** The registry keeps this record current. The last one stays readable after the registration ends. */
   record: AgentRecord<Custom>;
-  /** Set by the registry. */
+  /** The registry clears this flag when the registration ends. */
   active = true;
   /** The schemas that validate the agent's messages. Set by the registry. */
   schemas: InputSchemas | undefined;
