@@ -115,7 +115,7 @@ export default {
       {
         path: '^src/protocols/store/[^/]+/',
         // `mesh.coordination` hands these on to users.
-        pathNot: '/store/(certificates/|quota/(usage|storage-watch)|group/validators)',
+        pathNot: '/store/(certificates/|quota/(usage|storage-watch)|group/validators|machine/context)',
       },
     ),
     rule(

@@ -27,7 +27,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
 import { withoutSlowness } from '../test/slowness.ts';
-import { unreachedDeclarations } from './declarations.ts';
+import { filesReachedBy, unreachedDeclarations } from './declarations.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -119,14 +119,17 @@ step('`npm ls` shows the packages, as does the lock file that `npm audit` reads,
   if (sources.length === 0 || copied !== undefined) throw new Error(`The source maps name ${copied ?? 'nothing'}`);
 });
 
-step('has only the declarations that an entry point reaches, each with its map, and none needs valibot', () => {
+step('has only the declarations that an entry point reaches, each with its map', () => {
   const [unreached] = unreachedDeclarations(installed);
   if (unreached !== undefined) throw new Error(`No entry point reaches ${unreached}`);
   for (const file of filesOf(installed).filter((name) => name.startsWith('dist') && name.endsWith('.d.ts'))) {
     if (!existsSync(join(installed, `${file}.map`))) throw new Error(`${file} has no map`);
-    if (/(from |import\()['"]valibot['"]/.test(readFileSync(join(installed, file), 'utf8')))
-      throw new Error(`${file} imports valibot. Move the public types to a file without schemas.`);
   }
+});
+
+step('the types of `quorate` do not lead to valibot', () => {
+  if (filesReachedBy([manifest.exports['.'].types], installed).some((file) => /node_modules.valibot/.test(file)))
+    throw new Error('A public type comes from a file that exports a schema. Find it with `tsc --explainFiles`.');
 });
 
 /** Runs a program in an application. Warnings are a fault too: a user can do nothing about them. */

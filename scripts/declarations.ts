@@ -1,4 +1,4 @@
-/** Finds the declaration files that no user's compiler can reach. */
+/** Finds the declaration files that a user's compiler reads, and those that it cannot reach. */
 import { execSync } from 'node:child_process';
 import { readdirSync, realpathSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
@@ -6,16 +6,21 @@ import manifest from '../package.json' with { type: 'json' };
 
 const PATH = `${join(import.meta.dirname, '../node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
 
+/** Returns the paths of all files that the compiler reads for these declarations of the package at `cwd`. */
+export function filesReachedBy(entries: readonly string[], cwd: string): string[] {
+  const command = `tsc --ignoreConfig --listFilesOnly --module nodenext ${entries.join(' ')}`;
+  const listed = execSync(command, { cwd, env: { ...process.env, PATH }, encoding: 'utf8' });
+  return listed
+    .trim()
+    .split(/\r?\n/)
+    .map((file) => resolve(cwd, file));
+}
+
 /** Returns the paths of the declarations and their maps, in the package at `folder`, that no entry point leads to. */
 export function unreachedDeclarations(folder: string): string[] {
   const cwd = realpathSync(folder);
   const entries = Object.values(manifest.exports).flatMap((target) => (typeof target === 'string' ? [] : target.types));
-  const listed = execSync(`tsc --ignoreConfig --listFilesOnly --module nodenext ${entries.join(' ')}`, {
-    cwd,
-    env: { ...process.env, PATH },
-    encoding: 'utf8',
-  });
-  const reached = new Set(listed.split(/\r?\n/).map((file) => resolve(cwd, file)));
+  const reached = new Set(filesReachedBy(entries, cwd));
   return readdirSync(join(cwd, 'dist'), { recursive: true, encoding: 'utf8' })
     .map((file) => join(cwd, 'dist', file))
     .filter((file) => /\.d\.ts(\.map)?$/.test(file) && !reached.has(file.replace(/\.map$/, '')));

@@ -18,7 +18,7 @@ import type { DocumentProblems } from '../../protocols/documents/documents.ts';
 import { describeFounding } from '../../protocols/store/group/founding.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
-import type { FailingCalls } from '../../work/schedules/calls.ts';
+import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';

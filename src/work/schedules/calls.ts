@@ -15,12 +15,12 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isExpected, parseReply } from '../../protocols/store/store.ts';
+import { isExpected, parseReply, type Store } from '../../protocols/store/store.ts';
 import { failureIn } from '../workflows/failures.ts';
 import { alarmsPrefix } from './alarm-names.ts';
 import { accepted, alarmsQueue, callBackoffMs, failedAnswer, foundSchedule } from './commands.ts';
 import { followCall, senderOfAlarm } from './ringing.ts';
+import type { FailingCalls } from './schedules.ts';
 import { tickOf } from './tick-id.ts';
 
 const callSchema = v.object({
@@ -39,15 +39,6 @@ export interface CallerParts {
   readonly coordination: Pick<Coordination, 'tasks'>;
   readonly messaging: Pick<Messaging, 'call'>;
   readonly logger: Pick<Logger, 'warn' | 'info'>;
-}
-
-/** The calls that have failed, and one of them. */
-export interface FailingCalls {
-  readonly count: number;
-  /** How many of them are not tried again. */
-  readonly final: number;
-  readonly key: string;
-  readonly error: string | undefined;
 }
 
 /** Each worker begins with a command, so there are few at first. Their number doubles whenever all are busy. */

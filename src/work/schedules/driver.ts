@@ -3,6 +3,7 @@
  * other nodes pay nothing. The first one that is present acts at once, and each reminder that goes unheeded calls in one
  * more. Two that act together do no harm, since a command names the version that it was computed for.
  */
+
 import * as v from 'valibot';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { Turns } from '../../base/runtime/turns.ts';
@@ -12,7 +13,7 @@ import { isExpected, parseReply } from '../../protocols/store/store.ts';
 import { isAlarm } from './alarm-names.ts';
 import { problemOf } from './blocked.ts';
 import { planOf } from './calendar.ts';
-import { AgentCaller, type CallerParts, type FailingCalls } from './calls.ts';
+import { AgentCaller, type CallerParts } from './calls.ts';
 import {
   accepted,
   alarmsQueue,
@@ -26,6 +27,7 @@ import {
   dueTopic,
   maxProblemLength,
 } from './commands.ts';
+import type { FailingCalls } from './schedules.ts';
 
 export interface DriverParts extends CallerParts {
   readonly status: () => Pick<OrderingStatus, 'validators' | 'present'>;

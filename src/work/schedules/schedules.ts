@@ -198,3 +198,12 @@ export interface Schedules {
   /** Deletes the schedules whose names start with `prefix`, which must not be empty. Resolves with their number. */
   deleteAll(prefix: string, options?: OrderingOptions): Promise<number>;
 }
+
+/** The calls that have failed, and one of them. */
+export interface FailingCalls {
+  readonly count: number;
+  /** How many of them are not tried again. */
+  readonly final: number;
+  readonly key: string;
+  readonly error: string | undefined;
+}

@@ -7,7 +7,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { Answer, Context } from '../../../store/declare.ts';
+import type { Answer, Context } from '../../../store/machine/context.ts';
 import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
 
 /**
