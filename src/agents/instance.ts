@@ -6,6 +6,7 @@
 
 import { isOneOf, whenSettled } from '../base/catching.ts';
 import type { OnThrown } from '../base/reporting/log.ts';
+import { backoffDelay } from '../base/runtime/backoff.ts';
 import { type Clock, pause } from '../base/runtime/clock.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted, within } from '../base/runtime/waiting.ts';
@@ -19,8 +20,7 @@ import type { LostEvent, Registration } from '../protocols/registry/registry.ts'
 import type { CommandClient } from '../protocols/store/store.ts';
 import type { Agents } from './agents.ts';
 import type { PlainContext } from './context.ts';
-import type { AgentRunner } from './durable/agent-runner.ts';
-import type { DurableHost } from './durable/durable-host.ts';
+import type { AgentRunner, DurableHost } from './durable/durable-host.ts';
 import type { HostedKind } from './kind-options.ts';
 import { Memory } from './memory.ts';
 import type { StateStore } from './states/state-store.ts';
@@ -75,7 +75,7 @@ const lookMs = 250;
 /** An instance that lives this long resets the count of consecutive failures. Milliseconds. */
 export const goodRunMs = 60_000;
 /** Returns the pause before the next start, after this many consecutive failures. Milliseconds. */
-export const backoffMs = (failures: number): number => Math.min(30_000, 100 * 2 ** (failures - 1));
+export const backoffMs = (failures: number): number => backoffDelay(failures - 1, 100, 30_000);
 /** Returns a failure as text that fits into a spec or an answer. */
 export const failureText = (failure: Thrown): string =>
   withCauses(`${failure.name}: ${failure.message}`, failure).slice(0, 1_024).toWellFormed();

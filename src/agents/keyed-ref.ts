@@ -1,16 +1,27 @@
-/** The reference of `agents.get`. Each message starts or wakes its agent, if that is needed. */
+/**
+ * The reference of `agents.get`. Each message starts or wakes its agent, if that is needed. A durable call has a key
+ * that makes it safe to repeat, so the reference sends it again when its host is lost.
+ */
 
+import * as v from 'valibot';
+import { offeredKey, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
+import { checkCall, checked, text } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
+import { isQuorateError } from '../base/errors.ts';
+import { pause } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import type { AgentId } from '../base/value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
+import { maxKeyBytes } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
+import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
 import type { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
+import type { WorkflowRun } from '../work/workflows/workflows.ts';
 import type { KeyedMessaging, StartedAgent } from './agents.ts';
-import { type CallerParts, callMaybeDurable, durableCalls } from './durable/durable-caller.ts';
+import type { DurableCalls } from './durable/durable.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import type { SupervisedAgents } from './supervision/supervised-agents.ts';
 
@@ -21,14 +32,19 @@ export interface RefParts {
   readonly kinds: SleepingKinds;
 }
 
+/** The agent behind a reference. `send` makes one attempt to call it. */
+interface Callee {
+  readonly parts: RefParts;
+  readonly kind: string;
+  readonly id: AgentId;
+  readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
+}
+
 export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId): StartedAgent<Api> =>
   withId(createRef<Api>(keyedTarget(parts, kind, id), id), id);
 
-export function keyedTarget(
-  { messaging, workflows, supervised, kinds }: RefParts,
-  kind: string,
-  id: AgentId,
-): RefTarget & KeyedMessaging {
+export function keyedTarget(parts: RefParts, kind: string, id: AgentId): RefTarget & KeyedMessaging {
+  const { messaging, supervised, kinds } = parts;
   const send = <Options extends CastOptions, Result>(
     message: unknown,
     options: Options | undefined,
@@ -37,23 +53,20 @@ export function keyedTarget(
     messaging.sendQueues.takes(id)
       ? deliver(message, options)
       : supervised.startAndSend(kind, id, message, options, deliver);
-  const caller: CallerParts = {
-    messaging,
-    workflows,
-    store: workflows.worker.store,
-    agent: id,
+  const callee: Callee = {
+    parts,
+    kind,
+    id,
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
-    mayBeDurable: () => kinds.mayBeDurable(kind),
-    defaultTimeoutMs: () => kinds.timeoutOf(id) ?? messaging.limits.defaultTimeoutMs,
   };
   const target: RefTarget & KeyedMessaging = {
     mayBeDurable: kinds.mayBeDurable(kind),
-    membersOf: (method) => durableCalls(caller, method),
+    membersOf: (method) => durableCalls(callee, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       // A kind without a known host may turn out to be durable while the call waits for one.
       (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0
-        ? callMaybeDurable(caller, message, options)
-        : caller.send(message, options)) as Promise<Reply>,
+        ? callMaybeDurable(callee, message, options)
+        : callee.send(message, options)) as Promise<Reply>,
     cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
     stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
       const copies = [copyPayload(message), copyOptions(options)] as const; // The stream opens when it is read.
@@ -68,4 +81,78 @@ export function keyedTarget(
 /** Returns the reference with its id as a property. */
 export function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
   return Object.assign(Object.create(ref as object), { id }) as StartedAgent<Api>;
+}
+
+const againMs = 50;
+const keyArgument = v.object({ idempotencyKey: text(maxKeyBytes) });
+const startArguments = v.object({
+  idempotencyKey: v.optional(text(maxKeyBytes)),
+  subject: v.optional(text(256)),
+  ...orderingOptions,
+});
+
+const newKey = ({ parts }: Callee): string => newId(parts.workflows.worker.store);
+
+const isHostLost = (error: unknown): boolean =>
+  isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
+
+function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unknown> {
+  const attach = (idempotencyKey: string): WorkflowRun<never> => {
+    checked(keyArgument, { idempotencyKey });
+    const run = callee.parts.workflows.get<never>(runIdOf(callee.id, method, idempotencyKey));
+    // Waiting for the result can close a cycle, like a call.
+    const result: typeof run.result = async (options) => {
+      const { signal } = checkCall('result', orderingArguments, options);
+      const call = { method, idempotencyKey, ...(signal && { signal }) };
+      const wait = (watched?: CallOptions): Promise<never> => run.result({ ...options, signal: watched?.signal });
+      return callee.parts.messaging.watchCall?.(callee.id, call, wait) ?? wait(call);
+    };
+    return { ...run, result };
+  };
+  return {
+    attach,
+    async start(message, options) {
+      const { idempotencyKey = newKey(callee) } = checkCall('start', startArguments, options);
+      const sent = { ...options, idempotencyKey, method: method + startSuffix };
+      await callMaybeDurable(callee, message, sent);
+      return attach(idempotencyKey);
+    },
+  };
+}
+
+/** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
+function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
+  const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newKey(callee)) };
+  const { method = '' } = options;
+  const sent = { ...options, ...offer };
+  if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);
+  return resent(callee, message, sent, []).catch((error: unknown) => {
+    // No code of the method has run, so the validators have refused it.
+    throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
+  });
+}
+
+/** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
+async function resent(callee: Callee, given: unknown, options: CallOptions, first: string[]): Promise<unknown> {
+  const { parts, kind, id, send } = callee;
+  const { store } = parts.workflows.worker;
+  const message = copyPayload(given);
+  const beganAt = store.clock.now();
+  const leftMs = (): number =>
+    beganAt +
+    (options.timeoutMs ?? parts.kinds.timeoutOf(id) ?? parts.messaging.limits.defaultTimeoutMs) -
+    store.clock.now();
+  const rest = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, leftMs()) });
+  for (let unknown: unknown; ; await pause(store.clock, againMs)) {
+    try {
+      if (unknown === undefined) return await send(message, options);
+      for (const method of first) await send(message, { ...rest(), method });
+      return await send(message, rest());
+    } catch (error) {
+      if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
+      // A later attempt that was not delivered says nothing about the first.
+      unknown ??= error;
+      if (!isHostLost(error) || !parts.kinds.mayBeDurable(kind) || leftMs() <= againMs) throw unknown;
+    }
+  }
 }

@@ -4,6 +4,7 @@
  * Once the agent turns out to have durable methods, only they may write. Each execution gets a *draft*, and all other
  * code sees what was last committed. So every replay starts from the same state, and a failure has nothing to take back.
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { freezeAll } from '../base/collections/frozen.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
@@ -22,7 +23,6 @@ import { StoredLists } from './lists/stored-lists.ts';
 import { kindOfId } from './sleep/kinds.ts';
 import { FencedStore } from './states/fenced-store.ts';
 import { encodeState, type StateStore } from './states/state-store.ts';
-import { viewOf } from './states/state-view.ts';
 import { migrated, readVersioned, withVersion } from './states/versions.ts';
 
 export interface Draft {
@@ -214,4 +214,30 @@ export class Memory {
     };
     return this.#listParts;
   }
+}
+
+/**
+ * Returns an object that has the fields of whatever `current` returns. A factory captures `state` once, while the
+ * object behind it changes with each commit and differs in a draft.
+ */
+function viewOf(current: () => object, assertWritable: () => void): object {
+  const writable = (): object => {
+    assertWritable();
+    return current();
+  };
+  // `console.log` looks past the traps of a proxy.
+  const target = { [Symbol.for('nodejs.util.inspect.custom')]: current };
+  return new Proxy(target, {
+    get: (_, name) => Reflect.get(current(), name),
+    has: (_, name) => Reflect.has(current(), name),
+    ownKeys: () => Reflect.ownKeys(current()),
+    getOwnPropertyDescriptor(_, name) {
+      const found = Reflect.getOwnPropertyDescriptor(current(), name);
+      return found && { ...found, configurable: true };
+    },
+    set: (_, name, value) => Reflect.set(writable(), name, value),
+    defineProperty: (_, name, descriptor) => Reflect.defineProperty(writable(), name, descriptor),
+    deleteProperty: (_, name) => Reflect.deleteProperty(writable(), name),
+    preventExtensions: () => false,
+  });
 }

@@ -34,10 +34,10 @@ export interface Incarnation {
 export interface Hold {
   readonly kind: string;
   readonly node: NodeId;
-  readonly session: number;
+  readonly incarnation: number;
   readonly token: number;
   /** How many holders in a row were lost before this one. Undefined if a supervisor restarts the agent. */
-  readonly losses: number | undefined;
+  readonly crashes: number | undefined;
   readonly since: number;
 }
 
@@ -45,14 +45,17 @@ const incarnations = table<[node: NodeId], readonly [number: number, turn: Incar
   'states.session',
 );
 /** Incarnations that are being swept. */
-const ended = table<[session: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
-const holds = table<[id: string], readonly [string, NodeId, number, number, number | undefined, number]>('states.hold');
+const ended = table<[incarnation: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
+const holds = table<
+  [id: string],
+  readonly [kind: string, node: NodeId, incarnation: number, token: number, crashes: number | undefined, since: number]
+>('states.hold');
 /** The last take of each id in an incarnation. It outlives its hold if a copy of that or an earlier take must be refused. */
-export const attempts = table<[session: number, id: string], readonly [attempt: number, isKept: boolean]>(
+export const attempts = table<[incarnation: number, id: string], readonly [attempt: number, isKept: boolean]>(
   'states.attempt',
 );
 /** The tokens of deleted records, until their holder has released them. */
-const withdrawn = table<[session: number, id: string], number>('states.withdrawn');
+const withdrawn = table<[incarnation: number, id: string], number>('states.withdrawn');
 const orphans = table<[kind: string, id: string], number>('states.orphan');
 /** The agents with a durable call that can go on. Each is held, or an orphan. */
 const due = table<[id: string]>('states.due');
@@ -78,18 +81,18 @@ export function enter(turn: IncarnationId, context: RowCommandContext): Incarnat
   return lease({ node: context.client, number: context.nextToken(), turn, until: 0 }, context);
 }
 
-export function lease(session: Incarnation, context: RowContext): Incarnation {
-  const renewed = { ...session, until: context.time + recordLeaseMs };
+export function lease(incarnation: Incarnation, context: RowContext): Incarnation {
+  const renewed = { ...incarnation, until: context.time + recordLeaseMs };
   const { node, number, turn, until } = renewed;
-  if (session.until > 0) context.unschedule(leaseOf(session));
+  if (incarnation.until > 0) context.unschedule(leaseOf(incarnation));
   context.rows.put(incarnations, [node], [number, turn, until], asHolder(node));
   context.schedule(leaseOf(renewed), asHolder(node));
   return renewed;
 }
 
-export function endIncarnation(session: Incarnation, isClosed: boolean, context: RowContext): void {
-  const { node, number } = session;
-  context.unschedule(leaseOf(session));
+export function endIncarnation(incarnation: Incarnation, isClosed: boolean, context: RowContext): void {
+  const { node, number } = incarnation;
+  context.unschedule(leaseOf(incarnation));
   context.rows.delete(incarnations, [node]);
   context.rows.put(ended, [number], [node, isClosed], asHolder(node));
   sweep(number, context);
@@ -97,57 +100,62 @@ export function endIncarnation(session: Incarnation, isClosed: boolean, context:
 
 /** Handles the end of a lease, or goes on with a sweep. */
 export function onTimer({ key }: RowDeadline, context: RowContext): void {
-  const session = typeof key === 'string' ? incarnationOf(context.rows, key as NodeId) : undefined;
-  if (session !== undefined) endIncarnation(session, false, context);
+  const incarnation = typeof key === 'string' ? incarnationOf(context.rows, key as NodeId) : undefined;
+  if (incarnation !== undefined) endIncarnation(incarnation, false, context);
   if (typeof key === 'number') sweep(key, context);
 }
 
-function sweep(session: number, context: RowContext): void {
+function sweep(incarnation: number, context: RowContext): void {
   const { rows } = context;
-  const [node, isClosed] = rows.get(ended, [session]) as readonly [NodeId, boolean];
+  const [node, isClosed] = rows.get(ended, [incarnation]) as readonly [NodeId, boolean];
   const kinds = new Set<string>();
-  for (const [[, id]] of rows.range(attempts, [session]).take(portion)) {
-    rows.delete(attempts, [session, id]);
-    rows.delete(withdrawn, [session, id]);
+  for (const [[, id]] of rows.range(attempts, [incarnation]).take(portion)) {
+    rows.delete(attempts, [incarnation, id]);
+    rows.delete(withdrawn, [incarnation, id]);
     const hold = holdOf(rows, id);
-    if (hold?.session !== session) continue;
+    if (hold?.incarnation !== incarnation) continue;
     rows.delete(holds, [id]);
-    const isLost = !isClosed && hold.losses !== undefined;
+    const isLost = !isClosed && hold.crashes !== undefined;
     if (!isLost && !isDue(rows, id)) continue;
-    rows.put(orphans, [hold.kind, id], isLost ? lossesAfter(hold, context.time) : 0, { node, name: hold.kind });
+    rows.put(orphans, [hold.kind, id], isLost ? crashesAfter(hold, context.time) : 0, { node, name: hold.kind });
     kinds.add(hold.kind);
   }
   for (const kind of kinds) context.emit(orphanTopic(kind), true);
-  if (rows.first(attempts, [session]) === undefined) rows.delete(ended, [session]);
-  else context.schedule({ at: context.time, key: session, kind: 'timer' }, asHolder(node));
+  if (rows.first(attempts, [incarnation]) === undefined) rows.delete(ended, [incarnation]);
+  else context.schedule({ at: context.time, key: incarnation, kind: 'timer' }, asHolder(node));
 }
 
 /** Returns the hold of an id, even if its incarnation has ended. */
 function holdOf(rows: RowReader, id: string): Hold | undefined {
   const row = rows.get(holds, [id]);
-  return row && { kind: row[0], node: row[1], session: row[2], token: row[3], losses: row[4], since: row[5] };
+  return row && { kind: row[0], node: row[1], incarnation: row[2], token: row[3], crashes: row[4], since: row[5] };
 }
 
 export function validHoldOf(rows: RowReader, id: string): Hold | undefined {
   const hold = holdOf(rows, id);
-  return hold === undefined || rows.has(ended, [hold.session]) ? undefined : hold;
+  return hold === undefined || rows.has(ended, [hold.incarnation]) ? undefined : hold;
 }
 
 /** Returns the token of the present holder of a record, if it has one. */
 export const holderToken = (rows: RowReader, id: string): number | undefined => validHoldOf(rows, id)?.token;
 
-const lossesAfter = ({ losses = 0, since }: Hold, time: number): number => (time - since > goodHoldMs ? 1 : losses + 1);
+const crashesAfter = ({ crashes = 0, since }: Hold, time: number): number =>
+  time - since > goodHoldMs ? 1 : crashes + 1;
 
-/** Returns the losses of an orphan, also of one that the sweep has not reached. Undefined if it is none. */
-export function lossesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
+/** Returns the crashes of an orphan, also of one that the sweep has not reached. Undefined if it is none. */
+export function crashesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
   const hold = holdOf(rows, id);
   if (hold === undefined) return rows.get(orphans, [kind, id]);
-  const isLost = rows.get(ended, [hold.session])?.[1] === false;
-  return isLost && hold.kind === kind && hold.losses !== undefined ? lossesAfter(hold, time) : undefined;
+  const [, isClosed] = rows.get(ended, [hold.incarnation]) ?? [];
+  return isClosed === false && hold.kind === kind && hold.crashes !== undefined ? crashesAfter(hold, time) : undefined;
 }
 
-export function putHold(id: string, { kind, node, session, token, losses, since }: Hold, { rows }: RowContext): void {
-  rows.put(holds, [id], [kind, node, session, token, losses, since], { node, name: kind });
+export function putHold(
+  id: string,
+  { kind, node, incarnation, token, crashes, since }: Hold,
+  { rows }: RowContext,
+): void {
+  rows.put(holds, [id], [kind, node, incarnation, token, crashes, since], { node, name: kind });
 }
 
 /** Also keeps the sweep from making it one. */
@@ -161,9 +169,9 @@ export function letGo({ number, node }: Incarnation, id: string, isUnfinished: b
   const { rows } = context;
   rows.delete(withdrawn, [number, id]);
   const hold = holdOf(rows, id);
-  if (hold?.session !== number) return;
+  if (hold?.incarnation !== number) return;
   rows.delete(holds, [id]);
-  if ((!isUnfinished || hold.losses === undefined) && !isDue(rows, id)) return;
+  if ((!isUnfinished || hold.crashes === undefined) && !isDue(rows, id)) return;
   rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
   context.emit(orphanTopic(hold.kind), true);
 }
@@ -188,24 +196,24 @@ export function withdraw(id: string, context: RowContext): boolean {
   const hold = validHoldOf(context.rows, id);
   context.rows.delete(holds, [id]);
   if (hold === undefined) return false;
-  context.rows.put(withdrawn, [hold.session, id], hold.token, asHolder(hold.node));
+  context.rows.put(withdrawn, [hold.incarnation, id], hold.token, asHolder(hold.node));
   context.emit(holderTopic(hold.node), [id, hold.token]);
   return true;
 }
 
-export const isWithdrawn = (rows: RowReader, session: number, id: string): boolean =>
-  rows.has(withdrawn, [session, id]);
+export const isWithdrawn = (rows: RowReader, incarnation: number, id: string): boolean =>
+  rows.has(withdrawn, [incarnation, id]);
 
 /** Returns some of the deleted records that an incarnation has not released, with their tokens. */
-export const withdrawnFrom = (rows: RowReader, session: number): (readonly [string, number])[] => [
+export const withdrawnFrom = (rows: RowReader, incarnation: number): (readonly [string, number])[] => [
   ...rows
-    .range(withdrawn, [session])
+    .range(withdrawn, [incarnation])
     .take(portion / 2)
     .map(([[, id], token]) => [id, token] as const),
 ];
 
 export function pageOfOrphans(rows: RowReader, kind: string, after: string | undefined) {
   const range = rows.range(orphans, [kind], { after: after === undefined ? undefined : [kind, after] });
-  const found = [...range.take(portion / 2).map(([[, id], losses]) => [id, losses] as const)];
+  const found = [...range.take(portion / 2).map(([[, id], crashes]) => [id, crashes] as const)];
   return { orphans: found, next: found.length === portion / 2 ? found.at(-1)?.[0] : undefined };
 }

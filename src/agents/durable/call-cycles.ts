@@ -6,10 +6,12 @@
  * A cycle counts if two searches find the very same calls, since all of them were then open at once. Its newest call
  * from a durable lane fails. A cycle of plain handlers is only logged, because one of them may not await its call.
  */
+
 import * as v from 'valibot';
 import { offeredKey, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import { isBindingKey } from '../../protocols/messaging/durable-calls.ts';
@@ -101,18 +103,21 @@ export class CallCycles {
     const sending = send(broken ? { ...keyed, signal: firstOf(broken.signal, options?.signal) } : keyed);
     this.#open.set(lane, open.set(edge, holds));
     let cycle: Edge[] | undefined;
-    const search = async (pauseMs: number): Promise<void> => {
+    const search = async (retries: number): Promise<void> => {
       const heldUp = run === undefined ? undefined : await this.#laneHeldUpBy(run);
       if (run !== undefined && heldUp === undefined) return;
       cycle = await this.#confirmedCycle(edge, heldUp);
       if (!open.has(edge)) return;
-      if (cycle === undefined) timer = searchAfter(Math.min(longestPauseMs, 2 * pauseMs));
+      if (cycle === undefined) timer = searchLater(retries + 1);
       else if (broken === undefined) onError(errorOf(cycle), lane);
       else broken.abort(errorOf(cycle));
     };
-    const searchAfter = (ms: number) =>
-      clock.after(ms, () => void search(ms).catch(reportUnless(onError, lane, isExpected)));
-    let timer = isLink ? undefined : searchAfter(firstSearchMs);
+    const searchLater = (retries: number) =>
+      clock.after(
+        backoffDelay(retries, firstSearchMs, longestPauseMs),
+        () => void search(retries).catch(reportUnless(onError, lane, isExpected)),
+      );
+    let timer = isLink ? undefined : searchLater(0);
     return sending
       .catch((error: unknown) =>
         broken?.signal.aborted ? this.#fail(cycle ?? [], broken.signal) : Promise.reject(error),

@@ -1,4 +1,5 @@
 /** Durable methods: calls of an agent that survive its process. Each is a run, like that of a workflow. */
+
 import * as v from 'valibot';
 import type { Arrived } from '../../base/arrived.ts';
 import { checkCall, invalid } from '../../base/checks/arguments.ts';
@@ -39,8 +40,6 @@ export type DurableRef<Api> = {
 };
 
 const durableArguments = v.object({ optimistic: v.optional(v.boolean('must be true or false')) });
-
-export const isOptimistic = (method: unknown): boolean => Object(method).optimistic === true;
 
 /**
  * Makes a method of an agent durable. Its kind needs `idleMs` and `initialState`. The calls of one agent run one at a

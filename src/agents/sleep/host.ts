@@ -10,7 +10,7 @@ import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { Store } from '../../protocols/store/store.ts';
-import { isExpected, isSuspect, usualMaxLosses } from '../../protocols/store/store.ts';
+import { isExpected, isPoison, isSuspect } from '../../protocols/store/store.ts';
 import type { FailedAgent } from '../agents.ts';
 import {
   AgentInstance,
@@ -259,17 +259,17 @@ export class Host {
   }
 
   /** Keeps an agent apart that may be what ends its processes, until the work that it takes up again is over. */
-  async #admit(activation: Activation, { id, losses }: FencedStore, signal: AbortSignal): Promise<void> {
+  async #admit(activation: Activation, { id, crashes }: FencedStore, signal: AbortSignal): Promise<void> {
     if (this.#parts.obstacle(id) !== undefined) return this.#stop(activation, { why: 'leaving' });
     const instance = activation.instance as AgentInstance;
-    const { maxFailures: maxLosses = usualMaxLosses } = instance.kind.config;
-    if (losses > 0 && losses >= maxLosses) {
+    const { maxFailures } = instance.kind.config;
+    if (isPoison(crashes, maxFailures)) {
       throw new Error(
-        `Its process ended ${losses} times in a row while it was awake. Its next message wakes it again.`,
+        `Its process ended ${crashes} times in a row while it was awake. Its next message wakes it again.`,
       );
     }
-    if (!isSuspect(losses, maxLosses)) return;
-    const trial = await this.#parts.suspects.enter(losses, maxLosses, signal);
+    if (!isSuspect(crashes, maxFailures)) return;
+    const trial = await this.#parts.suspects.enter(crashes, maxFailures, signal);
     const leave = (): void => trial[Symbol.dispose]();
     void instance.stopped.then(leave);
     void activation.started.then(() => this.#activityOf(id)?.onRest(leave));

@@ -6,6 +6,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -88,14 +89,14 @@ export class MeshWaker implements Waker {
   ): Promise<AgentAddress | undefined> {
     const { clock } = this.#parts;
     let { refused } = search;
-    for (let pauseMs = firstPauseMs; search.isWanted(); pauseMs = Math.min(longestPauseMs, 2 * pauseMs)) {
+    for (let retries = 0; search.isWanted(); retries++) {
       // The registry may still show an orphan on the lost node.
       const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
       const found = await this.#try({ id, ...options }, first ?? refused?.node, search);
       if (found === 'absent') return undefined;
       if (found !== undefined && !isSame(found, refused)) return found;
-      await pause(clock, pauseMs);
+      await pause(clock, backoffDelay(retries, firstPauseMs, longestPauseMs));
       // Only the connection may have failed.
       refused = undefined;
     }

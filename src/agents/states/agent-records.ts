@@ -10,7 +10,7 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { decodeStored, isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { decodeStored, isReleased, parseReply, type Store, unwrap } from '../../protocols/store/store.ts';
 import { orphanTopic } from '../../work/holds.ts';
 import {
   type ArchivedSave,
@@ -25,8 +25,7 @@ import {
   sizeOf,
   takenSchema,
 } from './commands.ts';
-import { FencedStore } from './fenced-store.ts';
-import { RecordHolder, type RecordTools } from './record-holder.ts';
+import { FencedStore, RecordHolder } from './fenced-store.ts';
 import type {
   Orphan,
   RecordContent,
@@ -53,13 +52,13 @@ export type HoldResult =
 
 export class AgentRecords implements Records {
   readonly orphanTopic: (kind: string) => string = orphanTopic;
-  readonly #store: RecordTools;
+  readonly #store: Store;
   #holder: RecordHolder | undefined;
   #turns = 0;
   #attempts = 0;
   #hasStopped = false;
 
-  constructor(store: RecordTools) {
+  constructor(store: Store) {
     this.#store = store;
   }
 
@@ -180,7 +179,7 @@ export class AgentRecords implements Records {
   async *orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void> {
     const query = { kind: 'states.orphans', of: kind };
     for await (const { orphans } of this.#store.client.pages(query, orphansSchema, ({ next }) => next, options)) {
-      for (const [id, losses] of orphans) yield { id, losses };
+      for (const [id, crashes] of orphans) yield { id, crashes };
     }
   }
 
@@ -268,7 +267,7 @@ function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): Ho
     IDENTITY_IN_USE: () => 'A newer process runs agents with this node key. Give each process its own key.',
   });
   const { token, losses, saves, input, lists, isDue } = taken as NonNullable<typeof taken>;
-  Object.assign(record, { token, losses, lists, isDue }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
+  Object.assign(record, { token, crashes: losses, lists, isDue }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
   return { outcome: 'taken', record, saves, input };
 }
 

@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import { bytesOf, knownNode, maxNameLength, name, storedValue, whole } from '../../protocols/store/declare.ts';
 import { filterBytes } from './id-filter.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
@@ -128,6 +127,7 @@ export type Segment = v.InferOutput<typeof segmentsSchema>[number];
 export const takenSchema = v.object({
   session: whole(),
   token: whole(),
+  /** The agent's crash count. */
   losses: whole(),
   input: v.optional(storedValue),
   saves: savesSchema,

@@ -5,11 +5,19 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
-import type { LossReason, RetryOptions, Sent } from '../../protocols/store/store.ts';
-import { parseReply, unwrap } from '../../protocols/store/store.ts';
-import { recordLeaseMs } from '../../work/holds.ts';
-import type { ListEdit } from './commands.ts';
-import type { HeldMember, RecordHolder, RecordTools } from './record-holder.ts';
+import {
+  isExpected,
+  type KeptLease,
+  type LossReason,
+  leaseFromNow,
+  parseReply,
+  type RetryOptions,
+  type Sent,
+  type Store,
+  unwrap,
+} from '../../protocols/store/store.ts';
+import { holderTopic, type IncarnationId, recordLeaseMs } from '../../work/holds.ts';
+import { attendedSchema, type ListEdit, withdrawnSchema } from './commands.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
@@ -31,7 +39,7 @@ interface Write {
   readonly onStored?: () => void;
 }
 
-export class FencedStore implements StateStore, HeldMember {
+export class FencedStore implements StateStore {
   readonly id: AgentId;
   readonly kind: string;
   readonly attempt: number;
@@ -39,15 +47,15 @@ export class FencedStore implements StateStore, HeldMember {
   readonly isSupervised: boolean;
   token = 0;
   /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
-  losses = 0;
+  crashes = 0;
   /** When it was taken: the lengths of its lists, and whether a durable call could go on. */
-  lists: readonly (readonly [string, number])[] | undefined;
+  lists: readonly (readonly [list: string, length: number])[] | undefined;
   isDue = false;
   /** A copy of the take may still be on its way. */
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */
   releasing: Promise<void> | undefined;
-  readonly #store: RecordTools;
+  readonly #store: Store;
   readonly #holder: RecordHolder;
   readonly #lost = new AbortController();
   /** Aborts the release. */
@@ -59,7 +67,7 @@ export class FencedStore implements StateStore, HeldMember {
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
-    store: RecordTools,
+    store: Store,
     holder: RecordHolder,
     { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
   ) {
@@ -210,3 +218,90 @@ export const resentUntil = (signal: AbortSignal): RetryOptions => ({
   timeoutMs: recordLeaseMs,
   withinMs: 2 ** 31 - 1,
 });
+
+/** How long closing the incarnation may delay shutdown. After that, the lease frees the records. Milliseconds. */
+const closeMs = 1_000;
+
+/** One incarnation of this node as a holder of records. It begins with a take, and its lease keeps it alive. */
+export class RecordHolder {
+  readonly turn: IncarnationId;
+  /** The records that are held, or are being taken or released. */
+  readonly members = new Map<AgentId, FencedStore>();
+  readonly #store: Store;
+  readonly #lease: KeptLease;
+  readonly #unsubscribe: () => void;
+  #number: number | undefined;
+  #isOver = false;
+
+  /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
+  constructor(store: Store, turn: IncarnationId) {
+    this.#store = store;
+    this.turn = turn;
+    this.#lease = store.sessions.keep({
+      leaseMs: recordLeaseMs,
+      lease: leaseFromNow(store.clock, recordLeaseMs),
+      what: 'the records of the agents of this node',
+      renewal: () => this.#renewal(),
+      onAnswer: (answer) => this.#onRenewed(answer),
+      onLost: (reason) => this.end(reason),
+    });
+    this.#unsubscribe = store.client.subscribe(holderTopic(store.self), {
+      onEvent: (payload) => {
+        if (v.is(withdrawnSchema, payload)) this.#withdraw(payload);
+      },
+      onGap: () => undefined, // Each renewal tells what was deleted.
+    });
+  }
+
+  /** Each read checks this process's clocks. */
+  get isOver(): boolean {
+    this.#lease.check();
+    return this.#isOver;
+  }
+
+  /** Notes the number that the validators have for this turn. Another one than before means that the incarnation had ended. */
+  confirm(number: number): void {
+    this.#number ??= number;
+    if (number !== this.#number) this.end('expired');
+  }
+
+  end(reason: LossReason): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#lease.end();
+    this.#unsubscribe();
+    for (const member of [...this.members.values()]) member.lose(reason);
+  }
+
+  /** Releases all records, if the validators are reachable. */
+  async close(reason: LossReason): Promise<void> {
+    if (this.isOver) return;
+    this.end(reason);
+    try {
+      await this.#store.client.submit({ kind: 'states.close', turn: this.turn }, { timeoutMs: closeMs });
+    } catch (error) {
+      if (!isExpected(error)) this.#store.onError(error, 'releasing the records of agents');
+    }
+  }
+
+  #renewal(): Sent | undefined {
+    if (this.members.size > 0) return { kind: 'states.attend', turn: this.turn };
+    // Without a number, nothing was taken. An incarnation that a late take opens ends with its lease.
+    if (this.#number === undefined) this.end('released');
+    else void this.close('released');
+    return undefined;
+  }
+
+  #onRenewed(answer: Answer): LossReason | undefined {
+    if (!answer.ok) return 'unknown';
+    const { session, withdrawn } = parseReply(attendedSchema, answer.value);
+    this.confirm(session);
+    for (const record of withdrawn) this.#withdraw(record);
+    return undefined;
+  }
+
+  #withdraw([id, token]: readonly [AgentId, number]): void {
+    const member = this.members.get(id);
+    if (member?.token === token) member.lose('withdrawn');
+  }
+}

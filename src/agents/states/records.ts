@@ -42,7 +42,7 @@ export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion
 /** An agent whose holder was lost. It stays one until it is taken or deleted. */
 export interface Orphan {
   readonly id: AgentId;
-  readonly losses: number;
+  readonly crashes: number;
 }
 
 export interface RecordListOptions extends OrderingOptions {

@@ -27,6 +27,7 @@ import {
   asHolder,
   attempts,
   compareIncarnations,
+  crashesOf,
   endIncarnation,
   enter,
   forgetOrphan,
@@ -37,7 +38,6 @@ import {
   isWithdrawn,
   lease,
   letGo,
-  lossesOf,
   onTimer,
   pageOfOrphans,
   putHold,
@@ -193,7 +193,7 @@ function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: Ro
   if (lists && !editLists(id, lists, { node: client, name: kind }, context)) return refused('INVALID_ARGUMENT', { id });
   putSave(id, { ...save, kind }, { before }, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
-    const isKeyed = hold.losses !== undefined && id.startsWith(`${kind}/`);
+    const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
   }
   return ends === undefined ? done() : context.forward(ends, client);
@@ -230,8 +230,8 @@ function asIncarnation(
   if (last > attempt) return done(number);
   const hold = validHoldOf(rows, id);
   letGo(session, id, isUnfinished, context);
-  if (hold?.session === number) moveRun(id, 'left', context);
-  const fallsAsleep = hold?.session === number && hold.losses !== undefined && !isUnfinished;
+  if (hold?.incarnation === number) moveRun(id, 'left', context);
+  const fallsAsleep = hold?.incarnation === number && hold.crashes !== undefined && !isUnfinished;
   if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, ownsRows, context);
   if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
@@ -242,27 +242,27 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   const { id, of: kind, mode, attempt } = command;
   const { rows } = context;
   let hold = validHoldOf(rows, id);
-  if (hold !== undefined && hold.session !== session) return refused('CONFLICT', { id, node: hold.node });
+  if (hold !== undefined && hold.incarnation !== session) return refused('CONFLICT', { id, node: hold.node });
   const [last, isKept] = rows.get(attempts, [session, id]) ?? [0, false];
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
   const before = savesOf(rows, id);
   if (hold === undefined || attempt > last) {
-    const losses = lossesOf(kind, id, context);
-    const refusal = mode === 'supervised' ? undefined : admit(command, before, losses !== undefined, context);
+    const crashes = crashesOf(kind, id, context);
+    const refusal = mode === 'supervised' ? undefined : admit(command, before, crashes !== undefined, context);
     if (refusal !== undefined) return refusal;
-    const counted = mode === 'supervised' ? undefined : (losses ?? 0);
+    const counted = mode === 'supervised' ? undefined : (crashes ?? 0);
     const token = command.token ?? context.nextToken();
-    hold = { kind, node, session, token, losses: counted, since: context.time };
+    hold = { kind, node, incarnation: session, token, crashes: counted, since: context.time };
     putHold(id, hold, context);
-    if (losses !== undefined) forgetOrphan(kind, id, context);
+    if (crashes !== undefined) forgetOrphan(kind, id, context);
     rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
     moveRun(id, 'lost', context);
   }
   const lists = listsOf(rows, id);
   const more = { ...(lists.length > 0 && { lists }), ...(isDue(rows, id) && { isDue: true }) };
   const saves = published(before.filter((save) => save.kind === kind));
-  return done({ session, token: hold.token, losses: hold.losses ?? 0, input: rows.get(inputs, [id]), saves, ...more });
+  return done({ session, token: hold.token, losses: hold.crashes ?? 0, input: rows.get(inputs, [id]), saves, ...more });
 }
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */

@@ -47,7 +47,7 @@ export {
 export type { RetryOptions, Sent } from './client/ordering.ts';
 export { defineRefusals, type ReasonOf } from './client/refusals.ts';
 export { type KeptLease, longLease } from './client/session.ts';
-export { isSuspect, usualMaxLosses } from './client/suspects.ts';
+export { defaultMaxCrashes, isLastChance, isPoison, isSuspect } from './client/suspects.ts';
 export type { Following } from './client/watcher.ts';
 export type { FetchChunks } from './values/tree-walk.ts';
 export { ValueStore } from './values/value-store.ts';

@@ -1,4 +1,5 @@
 /** Runs the functions of one run's steps and undos: with retries and timeouts, when a slot is free and no pause holds. */
+
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../base/errors.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
@@ -8,26 +9,18 @@ import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
-import type { Store } from '../../protocols/store/store.ts';
 import { underLease } from '../../protocols/store/store.ts';
 import type { StepContext, StepOptions } from './calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { Failures } from './progress.ts';
-import { noteAfterMs } from './slow-steps.ts';
-import { AttemptContext } from './step-context.ts';
-import { inRun, type Tenure } from './tenure.ts';
+import { inRun, type OwnedRun, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export type Tries = {
+type AttemptOptions = {
   readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
 };
 
-export interface AttemptParts {
-  readonly store: Pick<Store, 'clock' | 'rng' | 'telemetry' | 'onError' | 'onThrown'>;
-  readonly id: string;
-  readonly workflow: string;
-  readonly token: number;
+export interface AttemptParts extends OwnedRun {
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Semaphore;
   /** Shared by all runs of this node. */
@@ -38,8 +31,27 @@ export interface AttemptParts {
   readonly agreedNow: () => number;
 }
 
+export interface Step {
+  readonly name: string;
+  readonly options: AttemptOptions;
+  readonly isChild: boolean;
+  readonly run: (context: StepContext) => unknown;
+  /** For people: what the step works on, and the id of a child. */
+  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
+}
+
+export interface Undo extends Pick<Step, 'options' | 'isChild'> {
+  readonly run: (result: Value, context: StepContext) => unknown;
+}
+
+/** The attempts that have failed, and the time of the last failure. */
+export interface Failures {
+  readonly tries: number;
+  readonly at: number;
+}
+
 export interface Job {
-  readonly options: Tries;
+  readonly options: AttemptOptions;
   readonly call: number;
   readonly key: string;
   readonly name: string;
@@ -61,6 +73,9 @@ export interface Tried {
 }
 
 export const abandoned = new Error('The job has no outcome on this node.');
+
+/** A step that takes this long is noted while it runs, in milliseconds. A quicker one costs no second command. */
+export const noteAfterMs = 1_000;
 
 const longestBackoffMs = 60_000;
 
@@ -333,3 +348,33 @@ const isShutdown = (error: unknown): boolean =>
   isQuorateError(error) && (error.code === 'STOPPED' || error.data['reason'] === 'stopped');
 
 const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORUM');
+
+/** What the function of a step receives. Its signal is made only if the step reads it. */
+class AttemptContext implements StepContext {
+  /** An own property, so that a copy by spreading has it too. A getter for each object would be much slower. */
+  static readonly #lazySignal = {
+    enumerable: true,
+    configurable: true,
+    get(this: AttemptContext): AbortSignal {
+      this.#signal ??= firstOf(this.#unwanted.share(), this.#late);
+      return this.#signal;
+    },
+  };
+
+  readonly key: string;
+  readonly token: number;
+  readonly attempt: number;
+  declare readonly signal: AbortSignal;
+  readonly #unwanted: WideAbort;
+  readonly #late: AbortSignal | undefined;
+  #signal: AbortSignal | undefined;
+
+  constructor(key: string, token: number, attempt: number, unwanted: WideAbort, late: AbortSignal | undefined) {
+    this.key = key;
+    this.token = token;
+    this.attempt = attempt;
+    this.#unwanted = unwanted;
+    this.#late = late;
+    Object.defineProperty(this, 'signal', AttemptContext.#lazySignal);
+  }
+}

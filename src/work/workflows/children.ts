@@ -1,15 +1,23 @@
 /** A run's calls of other workflows. Only the end of the child ends such a call: no trouble of the mesh does. */
+
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
-import type { Store } from '../../protocols/store/store.ts';
 import { parseReply } from '../../protocols/store/store.ts';
 import { abandoned } from './attempts.ts';
-import { childIdTooLong, decoded, isUnstorable, waitsForItself } from './failures.ts';
+import {
+  childIdTooLong,
+  decoded,
+  type EndOf,
+  isUnstorable,
+  type RunEnd,
+  resultOf,
+  waitsForItself,
+} from './failures.ts';
 import { foundSchema, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
-import { type EndOf, type RunEnd, resultOf } from './run-result.ts';
+import type { OwnedRun } from './tenure.ts';
 
 export interface Child {
   readonly id: string;
@@ -22,9 +30,7 @@ export interface Child {
   readonly subject?: string | undefined;
 }
 
-export interface ChildrenParts {
-  readonly store: Pick<Store, 'client' | 'clock' | 'onError'>;
-  readonly id: string;
+export interface ChildrenParts extends OwnedRun {
   readonly startChild: (child: Child, signal: AbortSignal) => Promise<void>;
   /** Returns the children of a run, if this node executes it. */
   readonly childrenOf: (id: string) => Children | undefined;

@@ -1,8 +1,11 @@
 /**
  * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
  * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
- * to the journal before the code receives it (`delivery.ts`), unless the run is optimistic (`optimism.ts`). If the name of
- * a call differs from the journal's entry for that number, the code has changed.
+ * to the journal before the code receives it, unless the run is optimistic (`optimism.ts`). If the name of a call
+ * differs from the journal's entry for that number, the code has changed.
+ *
+ * The code receives its outcomes one at a time, in journal order, and reacts to each before it receives the next. Each
+ * replay therefore makes the same calls under the same numbers, even with concurrent calls.
  */
 
 import { whenSettled } from '../../base/catching.ts';
@@ -10,38 +13,34 @@ import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
 import type { Value } from '../../base/value.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { type AttemptParts, Attempts } from './attempts.ts';
+import { type AttemptParts, Attempts, type Step } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
-import { lossNote } from './crash-count.ts';
-import { CrashIsolation } from './crash-isolation.ts';
-import { Delivery } from './delivery.ts';
+import { CrashIsolation, lossNote } from './crash-isolation.ts';
 import {
   calledInStep,
   causeIn,
+  crashedTooOften,
   decoded,
   encodeFailure,
+  endsItsProcesses,
   notAwaited,
   notOwner,
   type StuckReason,
   tooManyCalls,
 } from './failures.ts';
-import { Jobs, type RunParts, type Step } from './jobs.ts';
-import { type Entry, maxCalls, type Written } from './journal/commands.ts';
-import { type Call, OpenCalls } from './open-calls.ts';
-import { Optimism } from './optimism.ts';
+import { Jobs, type RunParts } from './jobs.ts';
+import { type Entry, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
+import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
+import { type EarlyOutcome, Optimism } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
-import { canPark, type ParkingParts, park } from './parking.ts';
-import { Progress } from './progress.ts';
 import { inRun, Tenure } from './tenure.ts';
-import { failIfPoison, isUndoing, type UndoingParts, undo } from './undoing.ts';
 import { WideAbort } from './wide-abort.ts';
 
 export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, Pick<OwnJournalParts, 'sendEnd'> {
-  readonly store: Pick<Store, 'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError' | 'onThrown'>;
   readonly code: (execution: Execution, input: Value) => unknown;
   readonly optimistic: boolean;
   /** The asynchronous context in which the code and the undos start. */
@@ -53,20 +52,38 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, P
   readonly beforeEnd?: (() => void) | undefined;
 }
 
+/** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
+const stallMs = 30_000;
+
+const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
+
 export class Execution implements RunControl {
   readonly id: string;
-  readonly progress = new Progress();
-  readonly children: Children;
+  readonly calls = new OpenCalls();
   readonly tenure: Tenure;
+  /** The number of journal entries that the code has received. */
+  delivered = 0;
+  /** The agreed time at which the latest call ended. It is 0 before the code runs. */
+  now = 0;
   readonly #parts: ExecutionParts;
   /** Aborts with the end of the tenure, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
-  readonly #calls = new OpenCalls();
   readonly #journal: OwnJournal;
   readonly #attempts: Attempts;
   readonly #isolation: CrashIsolation;
   readonly #jobs: Jobs;
-  readonly #delivery: Delivery;
+  /** Rings if the code does not make the call whose outcome is next in the journal. */
+  readonly #stall: Alarm;
+  #children: Children | undefined;
+  /** Sleeps count from this time: `now`, or the later time at which the run got an owner again. */
+  #resumedAt = 0;
+  #isDelivering = false;
+  /** When set, the code receives no more outcomes. */
+  #isFrozen = false;
+  /** Resolves when code that runs in a client has reacted to its last outcome. */
+  #reaction: Promise<void> | undefined;
+  /** An outcome that optimistic code receives before it is stored. Its entry then finds no open call. */
+  #early: EarlyOutcome | undefined;
   #leaving: Promise<void> | undefined;
   /** When set, the code can make no more calls, and its result does not count. */
   #isClosed = false;
@@ -77,13 +94,15 @@ export class Execution implements RunControl {
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
-    const { store, turns } = parts;
-    const calls = this.#calls;
+    const { calls } = this;
     const optimism = parts.optimistic
       ? new Optimism({
           calls,
           now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
-          deliver: (outcome) => this.#delivery.anticipate(outcome),
+          deliver: (outcome) => {
+            this.#early = outcome;
+            void this.#deliver();
+          },
         })
       : undefined;
     this.tenure = new Tenure(parts, parts.sendEnd !== undefined, optimism);
@@ -95,7 +114,7 @@ export class Execution implements RunControl {
       token: parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
-      onNews: () => void this.#delivery.proceed(),
+      onNews: () => void this.#deliver(),
       sendEnd: parts.sendEnd,
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
@@ -105,32 +124,15 @@ export class Execution implements RunControl {
       onLost: (error) => this.stop(error),
     });
     const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.store, journal)];
-    const { progress } = this;
     const refuse = (why: StuckReason): void => this.#refuse(why);
-    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, progress, over, refuse });
-    this.#delivery = new Delivery({
-      clock: store.clock,
-      turns,
-      journal,
-      calls,
-      progress,
-      crashes: isolation.crashes,
-      over,
-      ending: this.#ending,
-      refuse,
-      undo: (entry, value) => void parts.context.run(undo, undefined, this.#inner, entry, value),
-      onRest: (isAtEnd) => this.#onRest(isAtEnd),
-    });
-    this.children = new Children(parts, () => over.share());
+    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, calls, over, refuse });
+    this.#stall = new Alarm(parts.store.clock, () => this.#refuseNext());
     [this.#journal, this.#attempts, this.#isolation] = [journal, attempts, isolation];
   }
 
-  get now(): number {
-    return this.#delivery.now;
-  }
-
-  get delivered(): number {
-    return this.#delivery.count;
+  get children(): Children {
+    this.#children ??= new Children(this.#parts, () => this.tenure.over.share());
+    return this.#children;
   }
 
   get token(): number {
@@ -156,17 +158,20 @@ export class Execution implements RunControl {
 
   /** False if it is over, or can be parked. */
   get isWorking(): boolean {
-    return !this.isOver && (this.#delivery.isBusy || this.#isClosed || this.#ending.aborted || !canPark(this.#inner));
+    return !this.isOver && (this.#isDelivering || this.#isClosed || this.#ending.aborted || !this.#canPark);
   }
 
+  /** Whether the code has received every entry, and only waits for signals, timers, children or the end of a pause. */
+  get #canPark(): boolean {
+    const isLevel = this.delivered === this.#journal.entries.length && !this.#journal.written();
+    return isLevel && this.calls.size > 0 && this.#attempts.isResting && this.children.awaited.size <= maxAwaited;
+  }
+
+  /** Gives up a durable call that only waits, so that its agent can sleep. The validators assign it again later. */
   park(): Promise<void> {
-    return park(this.#inner);
-  }
-
-  get #inner(): ParkingParts & UndoingParts {
-    const { tenure, children, delivered } = this;
-    const [journal, attempts, jobs, calls] = [this.#journal, this.#attempts, this.#jobs, this.#calls];
-    return { tenure, children, delivered, journal, attempts, jobs, calls };
+    const parks = { length: this.delivered, until: this.calls.nextTimerAt, children: [...this.children.awaited] };
+    this.#attempts.stop(notOwner());
+    return this.write({ kind: 'left', parks });
   }
 
   /** Stands in for the code of a durable method that the agent no longer has. */
@@ -183,15 +188,16 @@ export class Execution implements RunControl {
     // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
     this.#jobs.writeLeftovers();
     await journal.written();
-    if (await failIfPoison(this.#inner, isolation, this.#ending.aborted)) return;
+    if (await this.#failIfPoison()) return;
     await isolation.begin(over);
-    this.tenure.optimism?.begin(isolation.crashes.losses > 0);
+    this.tenure.optimism?.begin(isolation.crashes.count > 0);
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
     if (first === undefined || over.aborted) return;
-    this.#delivery.begin(first);
+    this.now = first.at;
+    this.#resumedAt = this.calls.heardAt(0, first);
     void this.#parts.context.run(this.#run, this, input);
-    void this.#delivery.proceed();
+    void this.#deliver();
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -225,7 +231,9 @@ export class Execution implements RunControl {
   }
 
   waitFor(reaction: Promise<void>): void {
-    this.#delivery.waitFor(reaction);
+    this.#reaction = reaction;
+    this.#stall.cancel();
+    void this.#deliver();
   }
 
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
@@ -235,30 +243,30 @@ export class Execution implements RunControl {
     this.#attempts.stop(reason);
     this.#endSteps(reason);
     this.#isolation.end();
-    this.#delivery.stop();
+    this.#stall.cancel();
   }
 
   #endSteps(reason: unknown): void {
     this.#ending.abort(reason);
     this.#attempts.halt(reason);
-    this.#calls.cancelTimers();
+    this.calls.cancelTimers();
     this.tenure.optimism?.end();
   }
 
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
   register(name: string, call: Call): void {
     this.assertOutsideOfSteps(name);
-    const number = this.#calls.made;
-    const written = this.#calls.ahead.get(number);
-    if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
+    const number = this.calls.made;
+    const written = this.calls.ahead.get(number);
+    if (this.#isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
       return;
     }
-    this.#calls.add(call);
+    this.calls.add(call);
     if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
-    if (written?.isSettled) void this.#delivery.proceed();
+    if (written?.isSettled) void this.#deliver();
     else if (!this.#ending.aborted || call.isChild) call.begin(number);
   }
 
@@ -272,21 +280,21 @@ export class Execution implements RunControl {
   }
 
   perform(number: number, step: Step): void {
-    if (!step.isChild) this.#calls.freshSteps.push(step.name);
+    if (!step.isChild) this.calls.freshSteps.push(step.name);
     this.#jobs.perform(number, step, this.#ending);
   }
 
   sleep(number: number, ms: number): void {
     this.#jobs.noteSleep(number, ms);
-    this.at(number, this.#delivery.resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+    this.at(number, this.#resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
   }
 
   /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
   at(number: number, time: number, outcome: Written): void {
-    if (this.#ending.aborted || !this.#calls.has(number)) return;
+    if (this.#ending.aborted || !this.calls.has(number)) return;
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
     const timer = this.#parts.store.clock.after(waitMs, () => void this.write(outcome));
-    this.#calls.setTimer(number, timer, time);
+    this.calls.setTimer(number, timer, time);
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */
@@ -314,7 +322,7 @@ export class Execution implements RunControl {
       if (!this.isOver) this.#parts.store.onThrown?.(error, `Run '${this.id}'`);
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
-    void this.#delivery.proceed();
+    void this.#deliver();
   }
 
   async #run(input: Uint8Array | undefined): Promise<void> {
@@ -322,15 +330,90 @@ export class Execution implements RunControl {
     await whenSettled(running);
     await this.close(async () => {
       const value = encodeLarge('The result of a workflow', await running);
-      if (this.#calls.freshSteps.length > 0) this.warn(notAwaited(this.id, this.#calls.freshSteps));
+      if (this.calls.freshSteps.length > 0) this.warn(notAwaited(this.id, this.calls.freshSteps));
       return { kind: 'ended', name: 'done', value };
     });
   }
 
+  /** Gives the code all outcomes that it can receive now. A value is not kept once the code has received it. */
+  async #deliver(): Promise<void> {
+    const { store, turns } = this.#parts;
+    const { over } = this.tenure;
+    const journal = this.#journal;
+    if (this.#isDelivering || this.now === 0 || over.aborted) return;
+    this.#isDelivering = true;
+    await settled();
+    for (;;) {
+      while (this.#reaction !== undefined) await this.#react();
+      if (this.#deliverEarly()) {
+        await settled();
+        continue;
+      }
+      const next = this.#next();
+      if (next === undefined || over.aborted) break;
+      // The last outcome may be what makes the code end its process, and undoing does not need it.
+      this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.calls.ahead.size === 0;
+      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
+      const found = isNeeded ? journal.valueAt(this.delivered) : undefined;
+      const value = found instanceof Promise ? await found : found;
+      for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
+      if (over.aborted) break;
+      journal.release(this.delivered);
+      this.#deliverEntry(next, value, this.delivered++);
+      if (isOutcome(next) || isUndoing(next)) await settled();
+    }
+    this.#isDelivering = false;
+    const isAtEnd = this.delivered === journal.entries.length;
+    if (isAtEnd || over.aborted) this.#stall.cancel();
+    else this.#stall.setBy(store.clock.now() + stallMs);
+    this.#onRest(isAtEnd);
+  }
+
+  #refuseNext(): void {
+    const next = this.#journal.entries[this.delivered];
+    if (next !== undefined && this.#next() === undefined)
+      this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '' });
+  }
+
+  async #react(): Promise<void> {
+    const reaction = this.#reaction;
+    this.#reaction = undefined;
+    await reaction;
+    await settled();
+  }
+
+  /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
+  #next(): Entry | undefined {
+    const entry = this.#journal.entries[this.delivered];
+    const mustWait = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.calls.made;
+    return mustWait ? undefined : entry;
+  }
+
+  #deliverEarly(): boolean {
+    const outcome = this.#early;
+    this.#early = undefined;
+    if (outcome === undefined || this.#isFrozen || this.#ending.aborted) return false;
+    this.now = outcome.at;
+    this.#resumedAt = outcome.at;
+    this.calls.settle(outcome, outcome.value, -1); // Only waits use the index.
+    return true;
+  }
+
+  #deliverEntry(entry: Entry, value: Uint8Array | undefined, index: number): void {
+    if (isUndoing(entry)) {
+      this.#isFrozen = true;
+      void this.#parts.context.run(this.#undo, this, entry, value);
+    }
+    if (this.#isFrozen || !isOutcome(entry) || !this.calls.has(entry.call ?? -1)) return;
+    this.now = entry.at;
+    this.#resumedAt = this.calls.heardAt(index, entry);
+    this.calls.settle(entry, value, index);
+  }
+
   #onRest(isAtEnd: boolean): void {
     if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
-    if (this.#end === undefined || this.#delivery.isFrozen || this.isOver) return;
-    if (!isAtEnd) this.#delivery.refuseNext();
+    if (this.#end === undefined || this.#isFrozen || this.isOver) return;
+    if (!isAtEnd) this.#refuseNext();
     else if (!this.#ending.aborted) {
       void this.write(this.#end);
       this.#end = undefined;
@@ -341,22 +424,45 @@ export class Execution implements RunControl {
     // A rejection that nobody handles ends the process only after this tick.
     await pause(this.#parts.store.clock, 0);
     const [attempts, isolation] = [this.#attempts, this.#isolation];
-    if (this.#delivery.isBusy) return;
+    if (this.#isDelivering) return;
     if (this.#ending.aborted) {
-      if (this.#delivery.isFrozen && attempts.isWithChildren) isolation.onChild();
-    } else if (this.#calls.size > 0) {
+      if (this.#isFrozen && attempts.isWithChildren) isolation.onChild();
+    } else if (this.calls.size > 0) {
       // Without an open call, the code is still at work, even if it awaits something.
       if (attempts.isResting) isolation.onIdle();
       else if (!attempts.hasSlot) isolation.onQueued();
     }
   }
 
+  /** Undoes the steps of a run that has failed or was cancelled, and then ends the run. */
+  async #undo({ kind }: Entry, value: Uint8Array | undefined, unreached?: Error): Promise<void> {
+    if (!(await this.#jobs.undoAll(this.calls.made, unreached))) return;
+    await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
+  }
+
+  /** Fails a run that crashes its processes. Returns true if the run was ended without running its code for undos. */
+  async #failIfPoison(): Promise<boolean> {
+    const { crashes } = this.#isolation;
+    const { entries } = this.#journal;
+    if (crashes.isPoison && !this.#ending.aborted) {
+      const error = endsItsProcesses(this.id, crashes.count, crashes.isOnCode ? undefined : crashes.step);
+      await this.write({ kind: 'failing', value: encodeFailure(error) });
+    }
+    const isNeedless = crashes.hasFailedAsPoison && !entries.some(({ kind }) => kind === 'done');
+    if (!isNeedless && !(crashes.isPoison && crashes.isOnCode)) return false;
+    const index = entries.findIndex(isUndoing);
+    const entry = entries[index];
+    if (entry !== undefined)
+      await this.#undo(entry, await this.#journal.valueAt(index), crashedTooOften(crashes.count));
+    return true;
+  }
+
   /** Marks the run as stuck until it is resumed. */
   #refuse(why: StuckReason): void {
-    if (this.#delivery.isFrozen) return;
-    this.#delivery.isFrozen = true;
+    if (this.#isFrozen) return;
+    this.#isFrozen = true;
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    if (this.#ending.aborted) void this.#delivery.proceed();
+    if (this.#ending.aborted) void this.#deliver();
     else {
       const holds = why.cause?.what === 'storage' && { holds: true as const };
       const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
@@ -368,10 +474,9 @@ export class Execution implements RunControl {
   #onEntry(entry: Entry, index: number): void {
     const { kind } = entry;
     this.#parts.onEntry?.(entry);
-    this.progress.onEntry(entry, index);
+    this.calls.onEntry(entry, index);
     this.#isolation.onEntry(entry);
     this.#jobs.onEntry(entry);
-    this.#calls.onEntry(entry);
     this.tenure.optimism?.onEntry(entry);
     if (kind === 'pause') this.#attempts.hold();
     else if (kind === 'resume') this.#attempts.resume();
@@ -388,3 +493,6 @@ export class Execution implements RunControl {
 
 /** One error for all runs, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
+
+/** Resolves when the microtask queue has drained. Must be called from a microtask. */
+const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));

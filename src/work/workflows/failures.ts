@@ -1,4 +1,5 @@
-/** Failures of a run: their form in the journal, and the errors that report them. */
+/** Failures of a run: their form in the journal, and the errors that its code and the callers of `result` get. */
+
 import { decodeLarge } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
@@ -15,8 +16,7 @@ import type { Value } from '../../base/value.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
 import type { Approval } from './calls.ts';
-import type { SuspectStep } from './crash-count.ts';
-import { maxCalls, maxUnread } from './journal/commands.ts';
+import { type Head, maxCalls, maxUnread } from './journal/commands.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
 export const failureIn = (value: Uint8Array | undefined): Thrown => thrownIn(decoded(value));
@@ -64,14 +64,21 @@ export const notOwner = (): QuorateError =>
     'This node no longer owns the run. Stop working on it; another node will continue it.',
   );
 
-export const lostTooMany = (losses: number): Error =>
-  new Error(`${losses} processes in a row have ended while they worked on it.`);
+export const crashedTooOften = (crashes: number): Error =>
+  new Error(`${crashes} processes in a row have ended while they worked on it.`);
 
-export function endsItsProcesses(id: string, losses: number, step: SuspectStep | undefined): QuorateError {
+/** A step that was running in each of this many crashes. */
+export interface SuspectStep {
+  readonly call: number;
+  readonly name: string;
+  readonly crashes: number;
+}
+
+export function endsItsProcesses(id: string, crashes: number, step: SuspectStep | undefined): QuorateError {
   const [call, was] = step === undefined ? [0, ''] : [step.call + 1, step.name];
   const place = step === undefined ? 'its own code, outside of any step' : `its step ${call}, '${was}'`;
-  const text = `${losses} processes in a row exited, ran out of memory or stopped answering while they worked on ${place}. Find the cause in their logs, fix it, and start the run again with 'rerun'.`;
-  return new QuorateError('WORKFLOW_FAILED', text, { id, reason: 'crashes', losses, call, was });
+  const text = `${crashes} processes in a row exited, ran out of memory or stopped answering while they worked on ${place}. Find the cause in their logs, fix it, and start the run again with 'rerun'.`;
+  return new QuorateError('WORKFLOW_FAILED', text, { id, reason: 'crashes', losses: crashes, call, was });
 }
 
 export const codeHasChanged = (): Error => new Error('The code has changed: it no longer reaches this step.');
@@ -157,4 +164,62 @@ export function waitsForItself(id: string, child: string): QuorateError {
 export function childIdTooLong(): QuorateError {
   const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
   return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
+}
+
+type Ended = Pick<Head, 'id' | 'workflow' | 'state' | 'rerunAs'>;
+
+/** How a run has ended, with its encoded result or error. */
+export interface RunEnd {
+  readonly head: Ended;
+  readonly outcome: Uint8Array | undefined;
+}
+
+/** Waits for the end of a run that this node executes. Without an end, ask the validators. */
+export type EndOf = (id: string, signal: AbortSignal | undefined) => Promise<RunEnd | undefined> | undefined;
+
+/** Returns the result of a run, or throws an error that explains why there is none. */
+export function resultOf(head: Ended, outcome: Value): Value {
+  const { id, workflow, state, rerunAs } = head;
+  if (state === 'done') return outcome;
+  if (state === 'stuck') throw stuckError(head, outcome);
+  const about = `Run '${id}' of workflow '${workflow}'`;
+  if (state === 'cancelled') {
+    const text = `${about} was cancelled${rerunAs === undefined ? '' : `, and runs again as '${rerunAs}'`}`;
+    throw new QuorateError('WORKFLOW_FAILED', text, {
+      id,
+      workflow,
+      state,
+      error: undefined,
+      ...(rerunAs !== undefined && { rerunAs }),
+    });
+  }
+  const thrown = thrownIn(outcome);
+  const { name, message, code } = thrown;
+  const data = { id, workflow, state, error: { name, message, ...(code !== undefined && { code }) } };
+  throw new QuorateError('WORKFLOW_FAILED', `${about} failed: ${message}`, data, { cause: reviveThrown(thrown) });
+}
+
+export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
+  const { call, was, is, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
+  if (cause !== undefined) {
+    const { what, message } = { ...cause };
+    const place = call === 0 ? 'its result' : `its step ${call}, '${was}',`;
+    const text = `Run '${id}' is stuck, because ${place} cannot be stored. Resume it when there is room, or cancel it. ${message}`;
+    const data = { id, workflow, state, call, was };
+    if (what === undefined) return new QuorateError('WRONG_VERSION', text, { ...data, reason: 'not-upgraded' });
+    return new QuorateError('LIMIT_EXCEEDED', text, { ...data, what });
+  }
+  if (losses !== undefined) {
+    const [place, culprit] =
+      call === 0 ? ['its own code, outside of any step', 'code'] : [`its step ${call}, '${was}'`, 'step'];
+    const text = `Run '${id}' cannot continue: ${losses} processes in a row have ended while they worked on ${place}. Fix the ${culprit}, or give it more memory, and resume the run.`;
+    return new QuorateError('WORKFLOW_FAILED', text, { id, workflow, state, call, was, losses });
+  }
+  if (call === 0) {
+    const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back and resume the run, or cancel it.`;
+    return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
+  }
+  const now = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
+  const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. Define workflow '${workflow}' as it was, or the new code under another version, and resume the run.`;
+  return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, call, was, is });
 }

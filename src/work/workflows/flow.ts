@@ -8,13 +8,12 @@ import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName, signalArguments } from '../../protocols/store/store.ts';
+import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
-import type { Undo } from './jobs.ts';
 import type { Call } from './open-calls.ts';
-import { entrantOf, racePromise } from './race-promises.ts';
-import { failOnAbort, type Wait, Waits } from './waits.ts';
+import { failOnAbort, racePromise, Waits, waitBehind } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
 const longestMs = 10 * 365 * 24 * 3_600_000;
@@ -79,9 +78,9 @@ export function flowOver(
   function handedOut<Method extends (...given: never[]) => Promise<unknown>>(method: Method, isWait = false): Method {
     const calling = (...given: Parameters<Method>): Promise<unknown> => {
       const waiting = isWait ? waits.collect(() => method(...given)) : undefined;
-      const promise = waiting?.[0] ?? method(...given);
+      const promise = waiting?.result ?? method(...given);
       ignorePromise(promise);
-      return racePromise(promise, waiting?.[1][0]);
+      return racePromise(promise, waiting?.begun[0]);
     };
     return calling as Method;
   }
@@ -228,12 +227,14 @@ const undoOfChild = ({ children }: Execution, id: string, undo: true | Undo['run
     : { run: undo, options: {}, isChild: false };
 
 async function race(waits: Waits, contenders: readonly unknown[]): Promise<unknown> {
-  const started = contenders.map((one) => (isFunction(one) ? waits.collect(async () => one()) : ([one, []] as const)));
-  const ended = started.map(([promise], at) => Promise.allSettled([promise]).then(([outcome]) => ({ outcome, at })));
+  const started = contenders.map((one) =>
+    isFunction(one) ? waits.collect(async () => one()) : { result: one, begun: [] },
+  );
+  const ended = started.map(({ result }, at) => Promise.allSettled([result]).then(([outcome]) => ({ outcome, at })));
   const { outcome, at } = await Promise.race(ended);
-  const won = entrantOf(started[at]?.[0]);
-  for (const [promise, begun] of started.toSpliced(at, 1)) {
-    const direct = entrantOf(promise) as Wait | undefined;
+  const won = waitBehind(started[at]?.result);
+  for (const { result, begun } of started.toSpliced(at, 1)) {
+    const direct = waitBehind(result);
     if (direct !== undefined && direct !== won) waits.withdraw(direct);
     // A function that has received its signal has used it.
     for (const wait of begun) if (wait.isOpen) waits.withdraw(wait);

@@ -1,47 +1,32 @@
 /** Performs the steps, child runs and undos of one run, and writes what comes of them. */
 
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import type { Value } from '../../base/value.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { type Attempts, abandoned, type Job, type Tried, type Tries } from './attempts.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { type Attempts, abandoned, type Job, noteAfterMs, type Step, type Tried, type Undo } from './attempts.ts';
 import type { StepContext } from './calls.ts';
 import type { CrashIsolation } from './crash-isolation.ts';
 import {
   causeIn,
   codeHasChanged,
+  crashedTooOften,
   decoded,
   encodeFailure,
   isUnstorable,
-  lostTooMany,
   type StuckReason,
 } from './failures.ts';
 import type { Entry, Written } from './journal/commands.ts';
+import type { OpenCalls } from './open-calls.ts';
 import type { Optimism, Outcome } from './optimism.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { Progress } from './progress.ts';
-import { noteAfterMs, type SlowSteps } from './slow-steps.ts';
+import type { OwnedRun } from './tenure.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
 import type { WideAbort } from './wide-abort.ts';
-
-export interface Step {
-  readonly name: string;
-  readonly options: Tries;
-  readonly isChild: boolean;
-  readonly run: (context: StepContext) => unknown;
-  /** For people: what the step works on, and the id of a child. */
-  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
-}
-
-export interface Undo extends Pick<Step, 'options' | 'isChild'> {
-  readonly run: (result: Value, context: StepContext) => unknown;
-}
 
 /** The value of a `began` note. */
 export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
 
-export interface RunParts {
-  readonly store: Pick<Store, 'clock'>;
-  readonly id: string;
+export interface RunParts extends OwnedRun {
   /** Set if an earlier run may have had this id. */
   readonly mark: number | undefined;
   readonly slowSteps: SlowSteps;
@@ -52,7 +37,7 @@ export interface RunParts {
 interface JobsParts {
   readonly journal: OwnJournal;
   readonly attempts: Attempts;
-  readonly progress: Progress;
+  readonly calls: OpenCalls;
   readonly isolation: CrashIsolation;
   readonly optimism: Optimism | undefined;
   readonly over: WideAbort;
@@ -91,7 +76,7 @@ export class Jobs {
   /** Returns a key that no other work has: not a later run with this id, nor a step of changed code in this place. */
   keyOf(call: number, name: string): string {
     const { id, mark } = this.#run;
-    const predecessors = this.#parts.progress.predecessorsOf(call, name);
+    const predecessors = this.#parts.calls.predecessorsOf(call, name);
     return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${predecessors === 0 ? '' : `~${predecessors}`}`;
   }
 
@@ -122,7 +107,7 @@ export class Jobs {
     isUndo: boolean,
     unwanted: WideAbort,
   ): Promise<Tried & { readonly tookMs: number; readonly note: (() => void) | undefined }> {
-    const { attempts, progress, isolation } = this.#parts;
+    const { attempts, calls, isolation } = this.#parts;
     const { slowSteps } = this.#run;
     const { clock } = this.#run.store;
     let since: number | undefined;
@@ -136,7 +121,7 @@ export class Jobs {
       if (isChild && isUndo) isolation.onChild();
       return isChild ? undefined : isolation.onAttempt(call, name, isUndo);
     };
-    const earlier = progress.failuresOf(call, name);
+    const earlier = calls.failuresOf(call, name);
     try {
       const job = { options, call, key, name, run, isChild, isUndo, earlier, onBegin };
       const { kind, value, tries, error } = await attempts.try(job, unwanted);
@@ -153,8 +138,8 @@ export class Jobs {
   }
 
   #note(call: number, name: string, shown: Shown): void {
-    const { journal, progress } = this.#parts;
-    if (progress.isShown(call, name)) return;
+    const { journal, calls } = this.#parts;
+    if (calls.isShown(call, name)) return;
     void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown) });
   }
 
@@ -204,7 +189,7 @@ export class Jobs {
     const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
     const { kind, value, tookMs } =
       isolation.crashes.isPoison && !undo.isChild
-        ? { kind: 'failed', value: encodeFailure(lostTooMany(isolation.crashes.losses)), tookMs: undefined }
+        ? { kind: 'failed', value: encodeFailure(crashedTooOften(isolation.crashes.count)), tookMs: undefined }
         : await this.#try(call, { ...undo, name, run }, key, true, over);
     await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, tookMs });
   }
@@ -213,3 +198,41 @@ export class Jobs {
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */
 const outcomeKeyOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;
+
+/** Calls back for each step that has run for `noteAfterMs`. All steps of a node share its one timer. */
+export class SlowSteps {
+  readonly #clock: Clock;
+  readonly #stopping: AbortSignal;
+  readonly #alarm: Alarm;
+  /** Each with the time at which it is due, the earliest first. */
+  readonly #watched = new Map<() => void, number>();
+
+  constructor(clock: Clock, stopping: AbortSignal) {
+    this.#clock = clock;
+    this.#stopping = stopping;
+    this.#alarm = new Alarm(clock, () => this.#ring());
+    stopping.addEventListener('abort', () => this.#alarm.cancel(), { once: true });
+  }
+
+  watch(onSlow: () => void): void {
+    const at = this.#clock.now() + noteAfterMs;
+    this.#watched.set(onSlow, at);
+    if (at < this.#alarm.at && !this.#stopping.aborted) this.#alarm.set(at);
+  }
+
+  /** Returns false if it was not watched, or has been called. */
+  forget(onSlow: () => void): boolean {
+    return this.#watched.delete(onSlow);
+  }
+
+  #ring(): void {
+    for (const [onSlow, at] of this.#watched) {
+      if (at > this.#clock.now()) {
+        this.#alarm.set(at);
+        return;
+      }
+      this.#watched.delete(onSlow);
+      onSlow();
+    }
+  }
+}

@@ -1,8 +1,8 @@
 /** Hands runs that wait for a slot to nodes that have slots to spare. It does nothing while no run waits. */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isExpected, parseReply } from '../../protocols/store/store.ts';
+import { isExpected, parseReply, type Store } from '../../protocols/store/store.ts';
 import type { Definition } from './definitions.ts';
 import type { Execution } from './execution.ts';
 import { sharesSchema } from './journal/commands.ts';
@@ -16,7 +16,7 @@ export interface ActiveRun {
 }
 
 export interface LoadSharingParts {
-  readonly store: Pick<Store, 'client' | 'clock' | 'onError'>;
+  readonly store: Store;
   readonly definitions: () => readonly Definition[];
   /** Returns the runs of a definition that are not being handed over, oldest first. */
   readonly runsOf: (definition: Definition) => readonly ActiveRun[];

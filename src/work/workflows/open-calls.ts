@@ -1,9 +1,13 @@
-/** Numbers the calls of a run's code, and matches them with the entries of its journal. */
+/**
+ * The calls of a run that have not ended. It numbers those that the code makes, and keeps what the journal says about
+ * them, so that a new owner continues each wait and retry where the last owner was.
+ */
+
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import type { Failures, Undo } from './attempts.ts';
 import { decoded, failureIn } from './failures.ts';
-import type { Undo } from './jobs.ts';
 import { type Entry, forEver } from './journal/commands.ts';
 
 /** A call whose outcome the code has not received yet. */
@@ -30,6 +34,14 @@ export class OpenCalls {
   readonly ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
   readonly #calls = new Map<number, Call>();
   readonly #timers = new Map<number, { readonly timer: Timer; readonly at: number }>();
+  readonly #waits = new Map<number, number>();
+  readonly #failures = new Map<number, Failures & { readonly name: string }>();
+  /** The names under which a call has begun. There are several if the code was changed meanwhile. */
+  readonly #names = new Map<number, string[]>();
+  readonly #shown = new Map<number, string>();
+  /** For each entry that was added while the run had no owner: when it got one. */
+  readonly #heard = new Map<number, number>();
+  #unheard: number[] | undefined = [];
 
   get size(): number {
     return this.#calls.size;
@@ -50,11 +62,53 @@ export class OpenCalls {
     this.#calls.set(this.made++, call);
   }
 
-  onEntry(entry: Entry): void {
-    const { kind, call = -1, name = '' } = entry;
-    if (call >= this.made && (isOutcome(entry) || kind === 'waits')) {
+  onEntry({ kind, at, call = -1, name = '', tries = 0, value }: Entry, index: number): void {
+    if (call >= this.made && (kind === 'done' || kind === 'failed' || kind === 'waits')) {
       this.ahead.set(call, { name, isSettled: kind !== 'waits' });
     }
+    if (kind === 'taken') {
+      for (const earlier of this.#unheard ?? []) this.#heard.set(earlier, at);
+      this.#unheard = undefined;
+    } else if (kind === 'lost' || kind === 'left' || kind === 'refused') this.#unheard ??= [];
+    else if (kind === 'started' || kind === 'done' || kind === 'failed') this.#unheard?.push(index);
+    if (kind === 'waits') this.#waits.set(call, at);
+    else if (kind === 'began' || kind === 'retrying') {
+      const names = this.#names.get(call) ?? [];
+      if (!names.includes(name)) this.#names.set(call, [...names, name]);
+      if (kind === 'retrying') this.#failures.set(call, { tries, at, name });
+      else if (value !== undefined) this.#shown.set(call, name);
+    } else {
+      this.#waits.delete(call);
+      this.#failures.delete(call);
+      this.#shown.delete(call);
+      if (this.#names.get(call)?.length === 1) this.#names.delete(call);
+    }
+  }
+
+  /** Returns the earliest time at which the code could have received an entry. */
+  heardAt(index: number, { at }: Entry): number {
+    return this.#heard.get(index) ?? at;
+  }
+
+  waitingSince(call: number): number | undefined {
+    return this.#waits.get(call);
+  }
+
+  /** Returns whether a note tells people of this call already. */
+  isShown(call: number, name: string): boolean {
+    return this.#shown.get(call) === name;
+  }
+
+  /** Returns the failures of a step, or those of its undo once the step is done. */
+  failuresOf(call: number, name: string): Failures | undefined {
+    const failures = this.#failures.get(call);
+    return failures?.name === name ? failures : undefined;
+  }
+
+  /** Returns how many other steps began in the place of this one, before the code was changed. */
+  predecessorsOf(call: number, name: string): number {
+    const names = this.#names.get(call) ?? [];
+    return names.includes(name) ? names.indexOf(name) : names.length;
   }
 
   /** The timer is cancelled when the call ends. */

@@ -5,11 +5,9 @@
 
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { delay } from '../../base/runtime/clock.ts';
-import type { Answer } from '../../protocols/store/declare.ts';
-import { maxValueBytes } from '../../protocols/store/declare.ts';
+import { type Answer, maxValueBytes } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { type ErrorMessages, isRetryable, parseReply, type Sent } from '../../protocols/store/store.ts';
+import { type ErrorMessages, isRetryable, parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
 import { isUnstorable, notOwner } from './failures.ts';
 import {
   alwaysFits,
@@ -26,7 +24,7 @@ import { accepted } from './journal/refusals.ts';
 import type { WideAbort } from './wide-abort.ts';
 
 export interface OwnJournalParts {
-  readonly store: Pick<Store, 'client' | 'clock' | 'self' | 'onError'>;
+  readonly store: Store;
   readonly id: string;
   readonly token: number;
   /** Aborts all pending reads and writes. */
@@ -57,8 +55,8 @@ const maxKeptBytes = 128;
 /** No step starts while this many bytes wait to be written. */
 const maxQueuedBytes = 16 << 20;
 
-const losses: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
-const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(error.code);
+const notOwnerCodes: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
+const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwnerCodes.has(error.code);
 const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
   typeof value === 'object' ? value.length : 0;
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
@@ -182,7 +180,7 @@ export class OwnJournal {
         return await store.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
       } catch (error) {
         if (signal.aborted) break;
-        if (isLoss(error)) onLost(error);
+        if (isNotOwner(error)) onLost(error);
         else if (!isTold) store.onError(error, `workflow run '${id}'`);
         await delay(store.clock, refusedMs, signal);
       }
@@ -202,7 +200,7 @@ export class OwnJournal {
         refusals = 0;
       } catch (error) {
         if (over.aborted) break;
-        if (isLoss(error)) {
+        if (isNotOwner(error)) {
           onLost(error);
           break;
         }

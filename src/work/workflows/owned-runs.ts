@@ -3,9 +3,9 @@
  * higher token than all before it, and the node's runs are listed by token. So an event costs a read of one page, and
  * only a periodic check reads them all. A run that this node starts itself may come with the answer, and needs no read.
  */
+
 import type { Value } from '../../base/value.ts';
-import type { Following, Store } from '../../protocols/store/store.ts';
-import { parseReply } from '../../protocols/store/store.ts';
+import { type Following, parseReply, type Store } from '../../protocols/store/store.ts';
 import type { Execution } from './execution.ts';
 import { notOwner } from './failures.ts';
 import { asHost, claimedSchema, type Entry, nodeTopic, type OwnedPage, ownedSchema } from './journal/commands.ts';
@@ -20,7 +20,7 @@ export interface Assignment {
   readonly mark: number | undefined;
   readonly subject?: string | undefined;
   /** For a durable method: its agent, and the token of the record. */
-  readonly agent?: readonly [id: string, hold: number] | undefined;
+  readonly agent?: { readonly id: string; readonly token: number } | undefined;
 }
 
 /** A run that this node has started with `claim`. */

@@ -10,16 +10,17 @@ import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
 import { thrownIn } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { ErrorMessages, Store } from '../../protocols/store/store.ts';
 import {
   checkNames,
+  type ErrorMessages,
   givenName,
   orderingArguments,
   orderingOptions,
+  type Store,
   signalArguments,
 } from '../../protocols/store/store.ts';
 import type { Approval } from './calls.ts';
-import { decoded } from './failures.ts';
+import { decoded, type EndOf, resultOf } from './failures.ts';
 import { eventsIn } from './history.ts';
 import { type Control, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
@@ -27,13 +28,12 @@ import { entriesOf, type ReadPage, readJournal } from './journal-pages.ts';
 import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
 import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
-import { type EndOf, resultOf } from './run-result.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
 import { untilStored } from './tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 export interface HandleParts {
-  readonly store: Pick<Store, 'client' | 'clock'>;
+  readonly store: Store;
   readonly reader: RunReader;
   readonly stopping: AbortSignal;
   readonly newId: (workflow: string) => string;

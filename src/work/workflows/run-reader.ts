@@ -1,12 +1,12 @@
 /** Reads what the validators know of runs, and turns it into statuses: with the ids of questions, and with reasons. */
+
 import type * as v from 'valibot';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { CommandClient, Store } from '../../protocols/store/store.ts';
-import { type ErrorMessages, parseReply } from '../../protocols/store/store.ts';
-import { decoded } from './failures.ts';
+import { type CommandClient, type ErrorMessages, parseReply, type Store } from '../../protocols/store/store.ts';
+import { decoded, stuckError } from './failures.ts';
 import {
   definedSchema,
   foundSchema,
@@ -17,7 +17,6 @@ import {
 } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { loadIfKept } from './journal-pages.ts';
-import { stuckError } from './run-result.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from './workflows.ts';
 
 export type Found = v.InferOutput<typeof foundSchema>;
@@ -36,7 +35,7 @@ export class RunReader {
   readonly #warn: (message: string) => void;
   readonly #warned = new Set<string>();
 
-  constructor({ client }: Pick<Store, 'client'>, warn: (message: string) => void) {
+  constructor({ client }: Store, warn: (message: string) => void) {
     this.#client = client;
     this.#warn = warn;
   }

@@ -2,10 +2,9 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Store } from '../../protocols/store/store.ts';
-import { notOwner } from './failures.ts';
+import { notOwner, type RunEnd } from './failures.ts';
 import { type Entry, type Head, isLargeValue } from './journal/commands.ts';
 import type { Optimism } from './optimism.ts';
-import type { RunEnd } from './run-result.ts';
 import { WideAbort } from './wide-abort.ts';
 
 /** Where the calling code runs. Each attempt of a step has its own object. */
@@ -23,8 +22,9 @@ export function untilStored(): Promise<void> | undefined {
   });
 }
 
-interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
-  readonly store: Pick<Store, 'client'>;
+/** A run that the validators have assigned to this node, with the token that fences its writes. */
+export interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
+  readonly store: Store;
   readonly token: number;
 }
 

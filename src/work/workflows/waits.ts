@@ -5,6 +5,7 @@
  * unread, and goes to the next wait for that event. All of this follows from the order of the journal, so each replay
  * finds the same.
  */
+
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
@@ -21,7 +22,6 @@ import {
   withdrawn,
 } from './failures.ts';
 import { maxUnread } from './journal/commands.ts';
-import type { RaceEntrant } from './race-promises.ts';
 
 /** A signal, and the index of its entry. */
 interface Signal {
@@ -53,9 +53,11 @@ export function failOnAbort(
   ignorePromise(ended.finally(() => over.abort()));
 }
 
-export class Wait implements RaceEntrant {
+class Wait {
   readonly label: string;
+  /** The interest is above 0 while some code may still use the outcome. */
   interest = 0;
+  /** The error for code that begins to listen after the wait was withdrawn. */
   withdrawal: Error | undefined;
   /** The outcome for the code. It stays pending if the wait is withdrawn. */
   readonly outcome: Promise<Value>;
@@ -104,7 +106,7 @@ export class Wait implements RaceEntrant {
     const execution = this.#execution;
     const { label: name, question, timeoutMs, signal } = terms;
     let written: Promise<void> | undefined;
-    if (execution.progress.waitingSince(call) === undefined) {
+    if (execution.calls.waitingSince(call) === undefined) {
       const left = terms.known ?? (unread && (await unread));
       written = execution.write(
         left === undefined
@@ -121,7 +123,7 @@ export class Wait implements RaceEntrant {
     if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
-      const since = execution.progress.waitingSince(call);
+      const since = execution.calls.waitingSince(call);
       if (since !== undefined) execution.at(call, since + timeoutMs, { kind: 'failed', call, name });
     });
   }
@@ -149,7 +151,7 @@ export class Waits {
   /** By label: the waits for events that have lost a race, and may have taken a signal. */
   readonly #losers = new Map<string, Set<Wait>>();
   /** For each wait, how many entries the code had received when it began. */
-  readonly #turns = new WeakMap<Wait, number>();
+  readonly #deliveredAtBegin = new WeakMap<Wait, number>();
   #hasWarned = false;
   /** Receives the waits that begin, while `flow.race` calls one of its functions. */
   #collector: Wait[] | undefined;
@@ -166,7 +168,7 @@ export class Waits {
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
     const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
     ignorePromise(wait.outcome);
-    this.#turns.set(wait, this.#execution.delivered);
+    this.#deliveredAtBegin.set(wait, this.#execution.delivered);
     add(this.#open, wait);
     void wait.signal.then((signal) => {
       remove(this.#open, wait);
@@ -177,11 +179,11 @@ export class Waits {
   }
 
   /** Calls `start`, and returns its result with the waits that it began at once. */
-  collect<T>(start: () => T): readonly [T, Wait[]] {
+  collect<T>(start: () => T): { readonly result: T; readonly begun: Wait[] } {
     const [outer, found] = [this.#collector, [] as Wait[]];
     this.#collector = found;
     try {
-      return [start(), found];
+      return { result: start(), begun: found };
     } finally {
       this.#collector = outer;
       outer?.push(...found);
@@ -225,7 +227,8 @@ export class Waits {
   #warnOfOverlap(label: string): void {
     const [oldest] = this.#open.get(label) ?? [];
     if (oldest === undefined || this.#hasWarned || this.maps > 0 || !isEvent(label)) return;
-    if (this.#turns.get(oldest) === this.#execution.delivered || this.#losers.get(label)?.has(oldest)) return;
+    if (this.#deliveredAtBegin.get(oldest) === this.#execution.delivered || this.#losers.get(label)?.has(oldest))
+      return;
     if (oldest.withdrawal !== undefined) return;
     this.#hasWarned = true;
     this.#execution.warn(waitsOverlap(this.#execution.id, label));
@@ -243,4 +246,97 @@ function add(sets: Map<string, Set<Wait>>, wait: Wait): void {
 function remove(sets: Map<string, Set<Wait>>, wait: Wait): void {
   const set = sets.get(wait.label);
   if (set?.delete(wait) && set.size === 0) sets.delete(wait.label);
+}
+
+type Callback = ((value: never) => unknown) | null | undefined;
+
+interface RacePromise extends Promise<unknown> {
+  /** The wait that the promise stems from, directly or through `then`. */
+  entrant: Wait | undefined;
+  /** It was made by `then`, and has no listener itself. So its first listener adds no interest. */
+  isLast: boolean;
+}
+
+interface Race {
+  readonly onRejected: Callback;
+  /** `Promise.any` goes on after a rejection. */
+  endsOnRejection: boolean;
+  readonly contenders: RacePromise[];
+}
+
+/** By the function that resolves the race. */
+const races = new WeakMap<object, Race>();
+const { then } = Promise.prototype;
+
+/**
+ * The promises of `flow`. They are ordinary promises that notice when nobody listens to them any more, because they have
+ * lost a `Promise.race`. Without this, a wait that lost would take the next signal, and no code would receive it.
+ *
+ * It rests on two rules of ECMAScript. `Promise.race` and `Promise.any` pass one and the same function to the `then` of
+ * all their promises. And they, like `await`, first read the `constructor` of each.
+ */
+const prototype: object = Object.setPrototypeOf(
+  {
+    // Anything but `Promise` makes `await` call `then`.
+    get constructor(): unknown {
+      const { entrant } = this as unknown as RacePromise;
+      if (entrant === undefined) return Promise;
+      entrant.interest += 1;
+      return entrant.withdrawal === undefined ? Promise : undefined;
+    },
+    // biome-ignore lint/suspicious/noThenProperty: these are promises
+    then(this: RacePromise, onFulfilled: Callback, onRejected: Callback): Promise<unknown> {
+      const { entrant } = this;
+      if (entrant?.withdrawal !== undefined)
+        return Promise.reject(entrant.withdrawal).then(undefined, onRejected as never);
+      // The built-in method reads `constructor`, and so adds the interest of this listener.
+      if (entrant !== undefined && this.isLast) entrant.interest -= 1;
+      this.isLast = false;
+      const callbacks = inRace(this, onFulfilled, onRejected) ?? [onFulfilled, onRejected];
+      return racePromise(then.apply(this, callbacks as never), entrant, true);
+    },
+  },
+  Promise.prototype,
+);
+
+/** Changes the promise in place. A wrapper would take more ticks, and so reorder the calls of earlier runs. */
+export function racePromise<T>(promise: Promise<T>, entrant?: Wait, isLast = false): Promise<T> {
+  const changed = promise as Promise<T> & RacePromise;
+  changed.entrant = entrant;
+  changed.isLast = isLast;
+  return Object.setPrototypeOf(changed, prototype);
+}
+
+/** Returns the wait behind a promise of `flow`, if there is one. */
+export const waitBehind = (promise: unknown): Wait | undefined =>
+  promise instanceof Promise && Object.getPrototypeOf(promise) === prototype
+    ? (promise as RacePromise).entrant
+    : undefined;
+
+/** Returns callbacks that also end the race, if these may be those of a race. */
+function inRace(promise: RacePromise, onFulfilled: Callback, onRejected: Callback): Callback[] | undefined {
+  // The functions that resolve a promise have no name.
+  if (typeof onFulfilled !== 'function' || typeof onRejected !== 'function' || onFulfilled.name !== '')
+    return undefined;
+  const race = races.get(onFulfilled) ?? { onRejected, endsOnRejection: true, contenders: [] };
+  races.set(onFulfilled, race);
+  race.endsOnRejection &&= race.onRejected === onRejected;
+  race.contenders.push(promise);
+  const win = (): void => {
+    for (const { entrant } of race.contenders.splice(0)) {
+      if (entrant === undefined || entrant === promise.entrant) continue;
+      entrant.interest -= 2; // The race has read `constructor`, and called `then`.
+      entrant.onLostRace();
+    }
+  };
+  return [
+    (value) => {
+      win();
+      return onFulfilled(value);
+    },
+    (error) => {
+      if (race.endsOnRejection) win();
+      return onRejected(error);
+    },
+  ];
 }

@@ -1,4 +1,5 @@
 /** The side of a node that executes runs: it defines workflows, runs what it is assigned, and hands runs over. */
+
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
@@ -6,16 +7,15 @@ import { Semaphore } from '../../base/runtime/semaphore.ts';
 import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isExpected } from '../../protocols/store/store.ts';
+import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { Child } from './children.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import { Execution, type ExecutionParts } from './execution.ts';
+import type { RunEnd } from './failures.ts';
 import { flowOver } from './flow.ts';
+import { SlowSteps } from './jobs.ts';
 import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
-import type { RunEnd } from './run-result.ts';
-import { SlowSteps } from './slow-steps.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import { leaseMs, WorkerRegistration } from './worker-registration.ts';
 import type { WorkflowOptions } from './workflows.ts';

@@ -73,12 +73,12 @@ it('a save waits for a quorum as long as the lease lasts, and the agent then is 
   const refused = expect(record.save(2)).rejects.toMatchObject(lost('lease-ended'));
   await pass(recordLeaseMs);
   await refused;
-  expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([{ id: 'chat/a', losses: 1 }]);
+  expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([{ id: 'chat/a', crashes: 1 }]);
   expect((await b.take('chat/a', { onlyIfOrphan: true })).open()).toEqual([undefined, 1]);
   expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([]);
 });
 
-it('frees all records of an exited process at once, and counts losses in a row until a release', async () => {
+it('frees all records of an exited process at once, and counts crashes in a row until a release', async () => {
   const { a, b, node, shared } = scene();
   const ids = Array.from({ length: 450 }, (_, index) => `chat/${1_000 + index}`);
   const [record] = await Promise.all(ids.map((id) => a.take(id)));
@@ -86,16 +86,16 @@ it('frees all records of an exited process at once, and counts losses in a row u
   b.store.client.subscribe(b.records.orphanTopic('chat'), { onEvent: () => news++, onGap: () => undefined });
   await a.exit();
   await expect(record?.save(1)).rejects.toMatchObject(lost('expired'));
-  expect((await b.take('chat/1449')).losses).toBe(1);
+  expect((await b.take('chat/1449')).crashes).toBe(1);
   shared.tick();
   expect((await Array.fromAsync(b.records.orphans('chat'))).map(({ id }) => id)).toEqual(ids.slice(0, -1));
   expect(news).toBe(3);
   // The next process of a node ends the session of the one before.
   const again = await node(b.identity).take('chat/1449');
-  expect(again.losses).toBe(2);
+  expect(again.crashes).toBe(2);
   await again.release();
   expect(await a.records.take('chat/1449', 'chat', { onlyIfOrphan: true })).toEqual({ outcome: 'absent' });
-  expect((await a.take('chat/1449')).losses).toBe(0);
+  expect((await a.take('chat/1449')).crashes).toBe(0);
 });
 
 it('a stop releases all records, and leaves only unfinished ones as orphans', async () => {
@@ -103,7 +103,7 @@ it('a stop releases all records, and leaves only unfinished ones as orphans', as
   const [one, two] = [await a.take('chat/a'), await a.take('chat/b')];
   await two.release({ isUnfinished: true });
   await Promise.all([one.save(1), a.records.stop()]);
-  expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([{ id: 'chat/b', losses: 0 }]);
+  expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([{ id: 'chat/b', crashes: 0 }]);
   expect((await b.take('chat/a')).open()).toEqual([undefined, 1]);
 });
 

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
+import { stuckError } from '../../../src/work/workflows/failures.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
-import { stuckError } from '../../../src/work/workflows/run-result.ts';
 import type { WorkflowRun, WorkflowWait } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder } from '../../protocols/store/local-store.ts';
 import { outcomeOf, until } from './waiting.ts';

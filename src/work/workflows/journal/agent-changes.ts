@@ -1,9 +1,9 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
+
 import { runsOfAgent } from '../../holds.ts';
-import { droppedUpTo, firstOpenOf, hasLostRecord, tellOwner } from './agent-runs.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
-import { end, type Loss, lose } from './owners.ts';
+import { droppedUpTo, end, firstOpenOf, hasLostRecord, type Loss, lose, tellOwner } from './owners.ts';
 import { forget } from './retention.ts';
 import { payerOf, type Run } from './run.ts';
 import { dropped, spent } from './tables.ts';

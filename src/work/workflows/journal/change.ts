@@ -1,7 +1,22 @@
 /** One command or deadline of the journal, and what it has touched. Nothing here outlives it. */
+
+import type { Value } from '../../../base/value.ts';
 import type { RowContext, Rows } from '../../../protocols/store/declare.ts';
-import type { Run } from './run.ts';
-import { Runs } from './runs.ts';
+import { runsOfAgent } from '../../holds.ts';
+import { levelOfRun } from './large-runs.ts';
+import {
+  agentOf,
+  isHalted,
+  isSame,
+  ownerKeyOf,
+  packRun,
+  payerOf,
+  type Run,
+  stateOf,
+  subjectOf,
+  unpackRun,
+} from './run.ts';
+import { bySubject, byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
 import { Workers } from './workers.ts';
 
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
@@ -15,7 +30,7 @@ export class Change {
   readonly workers: Workers;
   /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
   readonly deferred = new Set<Run>();
-  /** The agents whose next run may be able to go on. See `agent-runs.ts`. */
+  /** The agents whose next run may be able to go on. See `owners.ts`. */
   readonly agents = new Set<string>();
 
   constructor(context: RowContext) {
@@ -29,5 +44,127 @@ export class Change {
   save(): void {
     this.runs.save();
     this.workers.save();
+  }
+}
+
+/** The indexes in which a head appears. */
+interface IndexKeys {
+  readonly isKnown: boolean;
+  readonly isOpen: boolean;
+  readonly halted: [state: string, run: number] | undefined;
+  readonly owned: [owner: string, token: number] | undefined;
+  readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
+}
+
+const unindexed: IndexKeys = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
+
+function indexKeysOf(run: Run): IndexKeys {
+  const { number, workflow, version, owner, token, ended, refusal, isForgotten, copying } = run;
+  // A stuck run waits until it is resumed.
+  const isFree = owner === undefined && ended === undefined && refusal === undefined && copying === undefined;
+  const state = stateOf(run);
+  return {
+    isKnown: !isForgotten,
+    isOpen: ended === undefined,
+    halted: isHalted(state) ? [state, number] : undefined,
+    owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
+    free: isFree && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
+  };
+}
+
+interface Loaded {
+  readonly run: Run;
+  /** What the rows say now. */
+  stored: readonly Value[] | undefined;
+  keys: IndexKeys;
+}
+
+/** The runs that one change touches. Each head is read once and written once, with its indexes. */
+class Runs {
+  readonly #rows: Rows;
+  readonly #loaded = new Map<number, Loaded>();
+
+  constructor(rows: Rows) {
+    this.#rows = rows;
+  }
+
+  find(id: string): Run | undefined {
+    const number = this.#rows.get(numbers, [id]);
+    return number === undefined ? undefined : this.get(number);
+  }
+
+  get(number: number): Run | undefined {
+    const loaded = this.#loaded.get(number);
+    if (loaded !== undefined) return loaded.run;
+    const stored = this.#rows.get(heads, [number, part.head]);
+    if (stored === undefined) return undefined;
+    const run = unpackRun(number, stored);
+    this.#loaded.set(number, { run, stored, keys: indexKeysOf(run) });
+    return run;
+  }
+
+  add(run: Run): void {
+    this.#loaded.set(run.number, { run, stored: undefined, keys: unindexed });
+  }
+
+  /** Deletes the head of a forgotten run, and what the indexes still say of it. */
+  remove(run: Run): void {
+    this.#index(run, this.#loaded.get(run.number)?.keys ?? unindexed, unindexed);
+    this.#loaded.delete(run.number);
+    this.#rows.delete(heads, [run.number, part.head]);
+  }
+
+  /** Writes the heads that have changed. Call it before reading an index, and at the end. */
+  save(): void {
+    for (const loaded of this.#loaded.values()) {
+      const { run } = loaded;
+      const stored = packRun(run);
+      if (isSame(stored, loaded.stored)) continue;
+      this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
+      const keys = indexKeysOf(run);
+      this.#index(run, loaded.keys, keys);
+      loaded.stored = stored;
+      loaded.keys = keys;
+    }
+  }
+
+  #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
+    for (const [index, has, owner] of [
+      [runsOfAgent, 'isKnown', agentOf(run)],
+      [queued, 'isOpen', run.agent],
+      [bySubject, 'isKnown', subjectOf(run)],
+    ] as const) {
+      if (owner === undefined) continue;
+      if (now[has] && !before[has]) this.#rows.put(index, [owner, run.number], true, payerOf(run));
+      else if (before[has] && !now[has]) this.#rows.delete(index, [owner, run.number]);
+    }
+  }
+
+  #index(run: Run, before: IndexKeys, now: IndexKeys): void {
+    const rows = this.#rows;
+    const { number, id, workflow } = run;
+    const payer = payerOf(run);
+    if (now.isKnown && !before.isKnown) {
+      rows.put(numbers, [id], number, payer);
+      rows.put(byWorkflow, [workflow, number], true, payer);
+    } else if (before.isKnown && !now.isKnown) {
+      rows.delete(numbers, [id]);
+      rows.delete(byWorkflow, [workflow, number]);
+    }
+    if (now.isOpen && !before.isOpen) rows.put(open, [number], workflow, payer);
+    else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
+    if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now);
+    if (!isSame(before.halted, now.halted)) {
+      if (before.halted !== undefined) rows.delete(halted, before.halted);
+      if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
+    }
+    if (!isSame(before.owned, now.owned)) {
+      if (before.owned !== undefined) rows.delete(owned, before.owned);
+      if (now.owned !== undefined) rows.put(owned, now.owned, number, payer);
+    }
+    if (!isSame(before.free, now.free)) {
+      if (before.free !== undefined) rows.delete(free, before.free);
+      if (now.free !== undefined) rows.put(free, now.free, true, payer);
+    }
   }
 }

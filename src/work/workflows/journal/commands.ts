@@ -356,6 +356,10 @@ export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.op
 export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
+const heldAgent = v.pipe(
+  v.tuple([v.string(), integer]),
+  v.transform(([id, token]) => ({ id, token })),
+);
 export const ownedSchema = v.strictObject({
   /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject]. */
   runs: v.array(
@@ -367,7 +371,7 @@ export const ownedSchema = v.strictObject({
       integer,
       v.optional(v.array(entryRow.schema)),
       v.optional(integer),
-      v.optional(v.tuple([v.string(), integer])),
+      v.optional(heldAgent),
       v.optional(v.string()),
     ]),
   ),

@@ -5,11 +5,10 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { tellOwner } from './agent-runs.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
 import { add, entryAt } from './entries.ts';
-import { assign } from './owners.ts';
+import { assign, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
 import { mayReopen, payerOf, type Run } from './run.ts';
 import { children, mailRows, part, runRows } from './tables.ts';

@@ -1,8 +1,9 @@
-/** The entries of a run, and the rows that follow from them: which calls have ended, wait, or are undone. */
+/** The entries of a run, and the rows that follow from them: which calls have ended or are undone, and which wait how long. */
 
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { RowReader, Rows } from '../../../protocols/store/declare.ts';
+import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import type { Change } from './change.ts';
 import { type Entry, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
 import { makesLarge } from './large-runs.ts';
 import { isApproval, noteQuestion } from './questions.ts';
@@ -126,4 +127,22 @@ const maxOtherEntries = 40_000;
 /** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */
 export function addMove(rows: Rows, run: Run, entry: WholeEntry): void {
   if (run.length - run.notes - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
+}
+
+export const timeoutPrefix = 'waits ';
+
+export const timeoutTimer = ({ number }: Run, at: number): RowDeadline => ({
+  at,
+  key: `${timeoutPrefix}${number}`,
+  kind: 'timer',
+});
+
+/** Sets the one deadline of a run to the earliest timeout of its waits. */
+export function watchTimeouts({ rows, context }: Change, run: Run): void {
+  const isWaiting = run.ended === undefined && run.waiting > 0;
+  const at = isWaiting ? rows.first(timeouts, [run.number, part.timeout])?.[0][2] : undefined;
+  if (at === run.timeoutAt) return;
+  if (run.timeoutAt !== undefined) context.unschedule(timeoutTimer(run, run.timeoutAt));
+  if (at !== undefined) context.schedule(timeoutTimer(run, at), payerOf(run));
+  run.timeoutAt = at;
 }

@@ -1,32 +1,42 @@
-/** Who owns a run: assigning it, taking it away, and ending it. */
+/**
+ * Who owns a run: assigning it, taking it away, and ending it.
+ *
+ * The run of a workflow goes to a worker that serves it. The durable calls of one agent form a queue, and the first
+ * goes to the node that holds the agent's record. That run may be *parked*: it has no owner until its next signal or
+ * timer, so that the agent can sleep.
+ *
+ * Invariants:
+ * - Only the first open run of an agent has an owner, and the owner can write only while it holds the record.
+ * - An agent is due (`work/holds.ts`) exactly while its first open run is neither parked, stuck nor being copied.
+ */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { unpark } from './agent-runs.ts';
+import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
+import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import type { Change } from './change.ts';
-import { nodeTopic, runTopic } from './commands.ts';
-import { add, addMove, entryAt } from './entries.ts';
+import { forEver, nodeTopic, runTopic, type Written } from './commands.ts';
+import { add, addMove, entryAt, watchTimeouts } from './entries.ts';
 import { keep } from './retention.ts';
-import { mayReopen, ownerKeyOf, type Run } from './run.ts';
-import { children, part } from './tables.ts';
-import { watchTimeouts } from './timeouts.ts';
-import type { Wishes } from './workers.ts';
+import { agentOf, mayReopen, ownerKeyOf, payerOf, type Run } from './run.ts';
+import { children, dropped, part, queued } from './tables.ts';
+import type { PlacementHints } from './workers.ts';
 
 /** How a node has lost a run. */
 export type Loss = 'lost' | 'left';
 
 /** Gives an ownerless run to a node that serves it, if there is one. */
-export function assign(change: Change, run: Run, wishes: Wishes = {}): void {
+export function assign(change: Change, run: Run, hints: PlacementHints = {}): void {
   if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined) return;
-  if (run.agent === undefined) assignToWorker(change, run, wishes);
+  if (run.agent === undefined) assignToWorker(change, run, hints);
   else unpark(change, run);
 }
 
-function assignToWorker(change: Change, run: Run, wishes: Wishes): void {
+function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   const { workers } = change;
   // Once a node may have begun a step, the keys must stay as they are.
-  const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, wishes) : undefined;
+  const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, hints) : undefined;
   if (marking !== undefined) Object.assign(run, { isMarked: true, isLarge: true });
-  const chosen = marking ?? workers.choose(run, wishes);
+  const chosen = marking ?? workers.choose(run, hints);
   if (chosen === undefined) return;
   const { context, time } = change;
   const { worker, version, keepMs } = chosen;
@@ -38,7 +48,7 @@ function assignToWorker(change: Change, run: Run, wishes: Wishes): void {
   run.token = context.nextToken();
   worker.latest = run.token;
   addMove(change.rows, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
-  if (worker.node === wishes.claimant) return; // The run is new, so nobody watches it yet.
+  if (worker.node === hints.claimant) return; // The run is new, so nobody watches it yet.
   context.emit(nodeTopic(worker.node), run.id);
   context.emit(runTopic(run.id), true);
 }
@@ -95,4 +105,70 @@ export function end(change: Change, run: Run): void {
   watchTimeouts(change, run);
   keep(change, run);
   change.deferred.add(run);
+}
+
+export const parkedPrefix = 'parked ';
+/** A parked run looks this often for the end of a child that would not wake it. Milliseconds. */
+const pollMs = 60_000;
+
+const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parkedPrefix}${number}`, kind: 'timer' });
+
+/** The runs up to this number are those of a deleted agent. */
+export const droppedUpTo = (rows: RowReader, agent: string): number => rows.get(dropped, [agent]) ?? 0;
+
+export function isDropped(rows: RowReader, run: Run): boolean {
+  const agent = agentOf(run);
+  return agent !== undefined && run.number <= droppedUpTo(rows, agent);
+}
+
+export const firstOpenOf = (rows: RowReader, agent: string): number | undefined =>
+  rows.first(queued, [agent], { after: [agent, droppedUpTo(rows, agent)] })?.[0][1];
+
+/** Returns whether the owner of a run has lost the record of its agent. */
+export const hasLostRecord = (rows: RowReader, { agent, hold }: Run): boolean =>
+  agent !== undefined && holderToken(rows, agent) !== hold;
+
+/** Gives an agent's first open run to its holder, or has the agent woken. Its holder is not told of `claimed`. */
+export function advance(change: Change, agent: string, claimed?: Run): void {
+  const { rows, runs, context, time } = change;
+  change.agents.delete(agent);
+  runs.save();
+  const first = firstOpenOf(rows, agent);
+  const run = first === undefined ? undefined : runs.get(first);
+  const isDue = run !== undefined && (run.parkedUntil ?? run.refusal ?? run.copying) === undefined;
+  setDue(agent, isDue ? run.starter : undefined, context);
+  const hold = isDue && run.owner === undefined ? validHoldOf(rows, agent) : undefined;
+  if (run === undefined || hold === undefined) return;
+  run.owner = hold.node;
+  run.hold = hold.token;
+  run.token = context.nextToken();
+  addMove(rows, run, { kind: 'taken', at: time, node: hold.node });
+  if (run === claimed) return;
+  context.emit(nodeTopic(ownerKeyOf(run)), run.id);
+  context.emit(runTopic(run.id), true);
+}
+
+type Parking = NonNullable<(Written & { kind: 'left' })['parks']>;
+
+/** Parks a run, unless something has happened that its owner did not know of. */
+export function park({ runs, context, time }: Change, run: Run, { length, until, children }: Parking): void {
+  const awaited = children.map((id) => runs.find(id));
+  if (run.length !== length || awaited.some((child) => child === undefined || child.ended !== undefined)) return;
+  const isTold = awaited.every((child) => child?.parent === run.number);
+  run.parkedUntil = isTold ? until : Math.min(until, time + pollMs);
+  if (run.parkedUntil !== forEver) context.schedule(timer(run, run.parkedUntil), payerOf(run));
+}
+
+/** Call it when the run of an agent may have more to do, or has ended. Does nothing for other runs. */
+export function unpark({ context, agents }: Change, run: Run | undefined): void {
+  if (run?.agent === undefined) return;
+  if (run.parkedUntil !== undefined && run.parkedUntil !== forEver) context.unschedule(timer(run, run.parkedUntil));
+  run.parkedUntil = undefined;
+  agents.add(run.agent);
+}
+
+/** Tells the owner of a run that its journal has grown. */
+export function tellOwner(change: Change, run: Run): void {
+  if (run.owner === undefined) unpark(change, run);
+  else change.context.emit(nodeTopic(ownerKeyOf(run)), run.id);
 }

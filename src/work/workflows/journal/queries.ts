@@ -3,10 +3,8 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
-import type { RowReader } from '../../../protocols/store/declare.ts';
-import { type Answer, done } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
-import { firstOpenOf, isDropped } from './agent-runs.ts';
 import {
   asHost,
   type Head,
@@ -17,6 +15,7 @@ import {
   type WholeEntry,
 } from './commands.ts';
 import { entryAt, isResult, isShort } from './entries.ts';
+import { firstOpenOf, isDropped } from './owners.ts';
 import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
 import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './run.ts';

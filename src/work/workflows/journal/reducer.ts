@@ -14,20 +14,21 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type {
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowDeadline,
-  RowReader,
-  RowReducer,
+import {
+  type Answer,
+  done,
+  isStoredValue,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
 } from '../../../protocols/store/declare.ts';
-import { type Answer, done, isStoredValue } from '../../../protocols/store/declare.ts';
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
-import { advance, hasLostRecord, isDropped, park, parkedPrefix, tellOwner, unpark } from './agent-runs.ts';
 import { approve } from './approvals.ts';
 import { attend, dismiss, onTimer } from './attendance.ts';
-import { Change } from './change.ts';
+import { Change, maxRunsAtOnce } from './change.ts';
 import {
   alwaysFits,
   entryOf,
@@ -39,9 +40,22 @@ import {
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
-import { add, isStale } from './entries.ts';
+import { add, entryAt, isStale, timeoutPrefix, timeoutTimer, watchTimeouts } from './entries.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
-import { assign, end, handOver, lose, release } from './owners.ts';
+import {
+  advance,
+  assign,
+  end,
+  handOver,
+  hasLostRecord,
+  isDropped,
+  lose,
+  park,
+  parkedPrefix,
+  release,
+  tellOwner,
+  unpark,
+} from './owners.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, isAwaited, unschedule } from './retention.ts';
@@ -49,8 +63,7 @@ import type { Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
-import { spent } from './tables.ts';
-import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
+import { part, spent, timeouts } from './tables.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -240,6 +253,24 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
   const worker = run.agent === undefined ? run.owner : undefined;
   if (makesLarge(value) && worker !== undefined && !takesLarge(workers.get(worker))) handOver(change, run);
   return announce(change, run);
+}
+
+/** Fails a portion of the overdue waits, so that no late answer counts, even while the run has no owner. */
+function timeOut(change: Change, run: Run): void {
+  const { rows, context, time } = change;
+  if (run.timeoutAt === undefined || run.timeoutAt > time) return;
+  context.unschedule(timeoutTimer(run, run.timeoutAt));
+  run.timeoutAt = undefined;
+  const { length } = run;
+  for (const [[, , at, index]] of rows.range(timeouts, [run.number, part.timeout]).take(maxRunsAtOnce)) {
+    if (at > time) break;
+    const { node, call, name } = entryAt(rows, run, index);
+    add(rows, run, { kind: 'failed', at: time, node, call, name });
+  }
+  watchTimeouts(change, run);
+  if (run.length === length) return;
+  tellOwner(change, run);
+  context.emit(runTopic(run.id), true);
 }
 
 function applyControl(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' | 'resume'): Answer {

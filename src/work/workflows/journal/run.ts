@@ -1,4 +1,5 @@
 /** The head of a run: what the journal must know about it without reading its entries. */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Payer, RowReader } from '../../../protocols/store/declare.ts';
@@ -92,7 +93,7 @@ export interface Run {
   hasDiverged: boolean;
   /** When its waits are next checked for timeouts. */
   timeoutAt: number | undefined;
-  /** For a durable method (`agent-runs.ts`): its agent, and the token of the record that its latest owner held. */
+  /** For a durable method (`owners.ts`): its agent, and the token of the record that its latest owner held. */
   agent: string | undefined;
   hold: number | undefined;
   parkedUntil: number | undefined;
@@ -198,6 +199,10 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
+
+/** Returns whether two packed rows or keys have the same fields. */
+export const isSame = (a: readonly Value[] | undefined, b: readonly Value[] | undefined): boolean =>
+  a === undefined || b === undefined ? a === b : a.length === b.length && a.every((item, at) => item === b[at]);
 
 export function readRun(rows: RowReader, number: number): Run | undefined {
   const stored = rows.get(heads, [number, part.head]);

@@ -4,8 +4,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import type { Serves } from './commands.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
-import type { Run } from './run.ts';
-import { isSame } from './runs.ts';
+import { isSame, type Run } from './run.ts';
 import { type Offer, offers, served, spare, workers } from './tables.ts';
 
 export interface Worker {
@@ -48,7 +47,7 @@ export interface Choice {
   readonly keepMs: number | undefined;
 }
 
-export interface Wishes {
+export interface PlacementHints {
   /** This node is chosen only if there is no other. */
   readonly last?: NodeId | undefined;
   /** This node is chosen if it serves the run. */
@@ -109,7 +108,7 @@ export class Workers {
   }
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
-  choose(run: Run, { last, to = run.holder, claimant }: Wishes): Choice | undefined {
+  choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | undefined {
     const able = this.#candidatesFor(run.workflow).filter(({ worker }) => levelOfWorker(worker) >= levelOfRun(run));
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
@@ -120,7 +119,8 @@ export class Workers {
       const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
       const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
-      best = { worker, version, keepMs: offer[2] };
+      const [, , keepMs] = offer;
+      best = { worker, version, keepMs };
       least = rank;
     }
     return best;

@@ -1,13 +1,13 @@
 /** A held task that may be what ends its processes. It runs only inside the gate of `client/suspects.ts`. */
+
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { Store } from '../../../store/store.ts';
-import { usualMaxLosses } from '../../../store/store.ts';
-import type { TakenTask } from './commands.ts';
 
 /** How long a suspect may keep a worker from other tasks. */
 const maxGateWaitMs = 250;
 
-type Suspect = Pick<NonNullable<TakenTask[5]>, 'losses' | 'maxLosses'>;
+/** The crash count of a task and its limit, under the names that users know. */
+type Suspect = { readonly losses?: number | undefined; readonly maxLosses?: number | undefined };
 
 export class CrashIsolation {
   readonly #store: Store;
@@ -57,7 +57,7 @@ export class CrashIsolation {
   }
 
   async #enter(signal?: AbortSignal): Promise<void> {
-    const { losses = 0, maxLosses = usualMaxLosses } = this.#record;
+    const { losses = 0, maxLosses } = this.#record;
     const over = this.#over.signal;
     this.#permit = await this.#store.suspects.enter(losses, maxLosses, firstOf(over, signal));
     if (over.aborted) this.#leave();

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done, renewed } from '../../../store/declare.ts';
-import { isSuspect, usualMaxLosses } from '../../../store/store.ts';
+import { isPoison, isSuspect } from '../../../store/store.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxExchanged } from './commands.ts';
 import { giveUp } from './dependencies.ts';
@@ -115,6 +115,6 @@ export function loseProcesses(store: TaskStore, node: NodeId, epoch: number): vo
 export function lose(store: TaskStore, task: Task, { knows }: Holder, former?: Holder): void {
   if (startOver(store, task)) return;
   const losses = task.losses + Number(knows);
-  if (losses < (task.maxLosses ?? usualMaxLosses)) requeue(store, task, { losses, former });
+  if (!isPoison(losses, task.maxLosses)) requeue(store, task, { losses, former });
   else giveUp(store, task, { code: 'workers-lost', losses }, { losses });
 }
