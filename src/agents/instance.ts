@@ -43,7 +43,7 @@ export interface InstanceOwner {
   readonly mayWait?: boolean;
   /** The validators must grant the id before anything else happens. */
   readonly needsGrant: boolean;
-  /** It stays registered after `stop`, until `leave`, so that messages wait for its successor. */
+  /** The instance stays registered after `stop`, until `leave`, so that messages wait for its successor. */
   readonly staysRegistered: boolean;
   /** Resolves with copies of the input and the state, once a store is attached. `token` is that of the grant. */
   open(token: number | undefined, signal: AbortSignal): Promise<readonly [input: Value, state: Value]>;
@@ -51,20 +51,22 @@ export interface InstanceOwner {
   retryMs(error: unknown, tries: number): number | undefined;
   onDone(): void;
   onFailed(error: unknown): void;
-  /** Its memory has a change that could not be saved. It must start again, which does not count as a failure. */
+  /**
+   * The agent's memory has a change that could not be saved. It must start again, which does not count as a failure.
+   */
   onStale(): void;
-  /** Another instance may exist. Without an event it has lost its store, and otherwise its registration. */
+  /** Another instance may exist. This one has lost its registration if there is an event, and otherwise its store. */
   onLost(event?: LostEvent): void;
 }
 
 export interface StopOptions {
   /** The reason of the agent's signal. */
   readonly reason: Error;
-  /** What it finishes before its signal aborts: all messages that it has accepted, those that run, or nothing. */
+  /** What the agent finishes before its signal aborts: all accepted messages, those that run, or nothing. */
   readonly drain: 'mailbox' | 'calls' | 'none';
   /** The agent is meant to go on, so the calls whose callers wait get `answerMs` more. Default false. */
   readonly isHandOver?: boolean;
-  /** Asked after draining: whether it leaves work that a successor must take up unasked. Default: no. */
+  /** Returns, after draining, whether the agent leaves work that a successor must take up unasked. Default: no. */
   readonly isUnfinished?: () => boolean;
   /** Asked after draining: whether a durable call that only waits may do so without an instance. Default: no. */
   readonly mayPark?: () => boolean;
@@ -116,7 +118,7 @@ export class AgentInstance {
     return this.#registration !== undefined;
   }
 
-  /** Whether it takes new messages. A process that was paused may have lost its lease before any timer says so. */
+  /** Whether the agent takes new messages. A paused process may have lost its lease before any timer says so. */
   get isOpen(): boolean {
     return this.hasOpened && !this.#isStopping && this.#store?.isHeld === true;
   }
@@ -129,7 +131,7 @@ export class AgentInstance {
     return this.#isStopping;
   }
 
-  /** How long ago it became callable. Milliseconds. */
+  /** How long ago the agent became callable. Milliseconds. */
   get ranMs(): number {
     return this.#openedAt === undefined ? 0 : this.#parts.clock.now() - this.#openedAt;
   }
@@ -139,12 +141,12 @@ export class AgentInstance {
     return this.#stopped.promise;
   }
 
-  /** Resolves when it is no longer registered here. */
+  /** Resolves when the agent is no longer registered here. */
   get left(): Promise<void> {
     return this.#left.promise;
   }
 
-  /** Gives it the store through which it saves. It releases that when it has stopped. */
+  /** Gives the instance the store through which it saves. It releases the store when it has stopped. */
   attach(store: StateStore): void {
     this.#store = store;
     if (this.#isStoreReleased) void store.release();
@@ -195,7 +197,7 @@ export class AgentInstance {
     const { clock } = this.#parts;
     const { factory, config } = this.kind;
     const { signal } = this.#abort;
-    // Only now, because the state can change while this instance waits for its grant.
+    // The state is read only now, because it can change while this instance waits for its grant.
     const [input, state] = await this.#owner.open(token, signal);
     // An agent would wait in vain for the abort of a signal that has aborted already.
     signal.throwIfAborted();
@@ -206,7 +208,7 @@ export class AgentInstance {
     const make = async (): Promise<AgentHandler> => {
       const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.client);
       const handler = await factory(this.#context(input, memory.open(state), memory));
-      // Nobody waits for this one any more.
+      // After an abort, nobody waits for this handler any more.
       if (signal.aborted) await this.#dispose(handler);
       else this.#handler = handler;
       if (!this.#isStopping) this.#runner = this.#parts.durable.attach(config, handler, memory);
@@ -286,7 +288,7 @@ export class AgentInstance {
     if (drain === 'calls' && calls !== undefined) await within(clock, stopTimeoutMs, calls);
     const release = { isUnfinished: isUnfinished?.() === true };
     this.#abort.abort(reason);
-    // Even when running calls have used up the time: the agent must close what it has opened.
+    // The agent must close what it has opened, even when running calls have used up the time.
     if (isDisposable(this.#handler))
       await within(clock, Math.max(0, lastAt - clock.now()), this.#dispose(this.#handler));
     if (!this.#owner.staysRegistered) {
@@ -297,7 +299,7 @@ export class AgentInstance {
     await this.#store?.saving;
     this.#isStoreReleased = true;
     const released = this.#store?.release(release);
-    // Otherwise its successor waits for the release, which takes a quorum.
+    // A release takes a quorum. If the instance stays registered, its successor does the waiting.
     if (!this.#owner.staysRegistered) await released;
   }
 

@@ -33,7 +33,7 @@ export interface Draft {
   readonly lists: ListChanges;
   /** How often code outside of steps has asked for the state. */
   uses: number;
-  /** Copied when it is first used. */
+  /** The draft's own state, which is copied from the committed one when it is first used. */
   state?: object;
   isOver?: boolean;
 }
@@ -46,7 +46,7 @@ export const drafts = new AsyncLocalStorage<Draft>();
 const copiesForSteps = new WeakMap<object, object>();
 
 export class Memory {
-  /** Undefined unless the agent can sleep. Lists and durable methods need it. */
+  /** The agent's record, if the agent can sleep. Lists and durable methods need one. */
   readonly record: FencedStore | undefined;
   /** How many reads of lists are under way. */
   reads = 0;
@@ -54,7 +54,7 @@ export class Memory {
   readonly #config: KindConfig;
   readonly #store: StateStore;
   readonly #client: CommandClient;
-  /** What the view shows outside of drafts. Only with `initialState`. */
+  /** The state that code outside of drafts sees. Only a kind with `initialState` has one. */
   #state: object | undefined;
   #view: object | undefined;
   /** The stored form of `#state`, once it is sealed. */
@@ -110,7 +110,7 @@ export class Memory {
     }
   }
 
-  /** From now on, only drafts can be changed. */
+  /** Freezes the state, so that only drafts can be changed from now on. */
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
     this.#sealed = this.#encode(freezeAll(this.#state));

@@ -62,7 +62,7 @@ import { byId } from './placement/residents.ts';
 import { kindOfId } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
-import { Archive, type ArchiveParts } from './states/archive.ts';
+import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
 import { namedValuesOf } from './supervision/named-values.ts';
 import { type PlacementRequest, Placer } from './supervision/placer.ts';
@@ -84,7 +84,7 @@ export interface MeshAgentsParts
       SupervisorParts,
       'startChild' | 'durable' | 'client' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom'
     >,
-    Pick<ArchiveParts, 'client' | 'status'>,
+    Pick<OrderedStatesParts, 'client' | 'status'>,
     Pick<SleepParts, 'suspects'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: LocalRegistry;
@@ -125,9 +125,9 @@ export class MeshAgents implements Agents {
     const specs = new SpecStore(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
     // Peers may ask for what this disk holds.
     parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
-    const archive = new Archive(parts);
+    const orderedStates = new OrderedStates(parts);
     const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
-    const states = new SavedStates({ ...parts, archive, hosts: specs.hosts, authorsOf });
+    const states = new SavedStates({ ...parts, orderedStates, hosts: specs.hosts, authorsOf });
     this.#states = states;
     this.namedValues = () => namedValuesOf(specs, states);
     const kinds = this.#kinds;
@@ -256,7 +256,7 @@ export class MeshAgents implements Agents {
       ? this.#sleep.stop(id, options, { isDeleted: true })
       : this.#supervised.stop(id, options));
     await this.#supervised.untilEnded(id, options);
-    // First, or an alarm could wake the agent anew.
+    // The agent's resources go first, because an alarm could wake it anew.
     had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
     if (!keepDocuments && (wasRunning || (await this.#namesAgent(id, options))))
       had.push(await documents.delete(id, options));
@@ -336,8 +336,8 @@ export class MeshAgents implements Agents {
     count += await records.deleteAll(kind, { prefix, signal });
     await stopAwake(false);
     this.#sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
-    // Those that have never had a record.
-    for await (const saved of this.#states.archive.list(prefix, signal)) {
+    // Some agents have saves, but have never had a record.
+    for await (const saved of this.#states.orderedStates.list(prefix, signal)) {
       if (isMeant(saved) && (await deleteOne(saved))) count += 1;
     }
     return count;
@@ -345,7 +345,7 @@ export class MeshAgents implements Agents {
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
     const { prefix, signal } = checkCall('saved', savedArguments, options);
-    yield* this.#states.archive.list(prefix, signal);
+    yield* this.#states.orderedStates.list(prefix, signal);
   }
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
@@ -374,7 +374,7 @@ export class MeshAgents implements Agents {
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {
     const { self } = this.#parts.entries;
-    // Pinned from the start, so that the team ends with this node even if the node dies before the team runs.
+    // The team is pinned from the start, so that it ends with this node even if the node dies before it runs.
     const startHere: TeamTools['startHere'] = (kind, asked) => this.#start(kind, asked, { host: self, isPinned: true });
     return makeTeam({ ...this.#parts, self, startHere, agents: this }, name, options);
   }
@@ -437,7 +437,7 @@ export class MeshAgents implements Agents {
     } finally {
       this.#sleep.close();
       this.#supervisor.stop();
-      await Promise.all([this.#runs.stop(), this.#parts.records.stop(), this.#states.archive.stop()]);
+      await Promise.all([this.#runs.stop(), this.#parts.records.stop(), this.#states.orderedStates.stop()]);
     }
   }
 

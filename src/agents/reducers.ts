@@ -12,7 +12,7 @@ import { heads } from '../work/streams/store.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
-import { ArchiveReducer, type OwnsRows } from './states/reducer.ts';
+import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 
 const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, prefix: string): boolean =>
   rows
@@ -28,7 +28,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
   return [
     ...primitiveReducers({ verify, stateMachines }),
     new JournalReducer(),
-    new ArchiveReducer(ownsRows),
+    new StatesReducer(ownsRows),
     new SchedulesReducer(),
     new StreamsReducer(),
     new DocumentsReducer(),

@@ -4,7 +4,7 @@
  */
 
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
-import { OrderedDocuments } from '../agents/documents/archive.ts';
+import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';

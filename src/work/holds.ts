@@ -10,7 +10,7 @@ import { type Payer, type RowReader, table } from '../protocols/store/declare.ts
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
 export const recordLeaseMs = 10_000;
-/** Has an event when the kind has new orphans. */
+/** Returns the topic that has an event when the kind has new orphans. */
 export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
 /** Tells a node the id and the token of each record that was deleted while it held it. */
 export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
@@ -20,12 +20,12 @@ export type IncarnationId = [epoch: number, count: number];
 
 /** The most agents that one call sweeps, or lists. */
 const portion = 200;
-/** A loss after holding this long counts as the first in a row. Milliseconds. */
+/** A crash after a hold of this length counts as the first in a row. Milliseconds. */
 const goodHoldMs = 60_000;
 
 export interface Incarnation {
   readonly node: NodeId;
-  /** A token. It tells the holder whether a late command has opened an ended turn again. */
+  /** A unique token, by which the holder notices that a late command has opened an ended incarnation again. */
   readonly number: number;
   readonly turn: IncarnationId;
   readonly until: number;
@@ -36,7 +36,7 @@ export interface Hold {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly token: number;
-  /** How many holders in a row were lost before this one. Undefined if a supervisor restarts the agent. */
+  /** How many holders in a row crashed before this one. It is undefined if a supervisor restarts the agent. */
   readonly crashes: number | undefined;
   readonly since: number;
 }
@@ -142,7 +142,7 @@ export const holderToken = (rows: RowReader, id: string): number | undefined => 
 const crashesAfter = ({ crashes = 0, since }: Hold, time: number): number =>
   time - since > goodHoldMs ? 1 : crashes + 1;
 
-/** Returns the crashes of an orphan, also of one that the sweep has not reached. Undefined if it is none. */
+/** Returns the crash count of an orphan, even if the sweep has not reached it yet, and undefined for other agents. */
 export function crashesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
   const hold = holdOf(rows, id);
   if (hold === undefined) return rows.get(orphans, [kind, id]);
@@ -158,7 +158,7 @@ export function putHold(
   rows.put(holds, [id], [kind, node, incarnation, token, crashes, since], { node, name: kind });
 }
 
-/** Also keeps the sweep from making it one. */
+/** Removes an agent from the orphans. An expired hold goes too, or the sweep would make the agent an orphan again. */
 export function forgetOrphan(kind: string, id: string, { rows }: RowContext): void {
   rows.delete(orphans, [kind, id]);
   if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
@@ -180,7 +180,7 @@ export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(r
 
 export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
 
-/** `node` has made the call for which the agent `KIND/KEY` is due. Undefined if it is not due. */
+/** Marks the agent `KIND/KEY` as due, for a call that `node` has made. Without a node, the agent is no longer due. */
 export function setDue(id: string, node: NodeId | undefined, { rows, emit }: RowContext): void {
   if (node === undefined) rows.delete(due, [id]);
   if (node === undefined || isDue(rows, id)) return;

@@ -45,13 +45,13 @@ type Edge = v.InferOutput<typeof edge>;
 interface Caller {
   readonly lane: string;
   readonly isDurable: boolean;
-  /** Whether it still occupies the lane. */
+  /** Whether the caller still occupies the lane. */
   readonly holds: () => boolean;
-  /** The workflow whose step it is. */
+  /** The run of a workflow, if the caller is one of its steps. */
   readonly run?: string;
-  /** It keeps nobody waiting but its own caller, so a cycle is searched from elsewhere. */
+  /** The handler keeps nobody waiting but its own caller, so a cycle is searched from elsewhere. */
   readonly isLink?: boolean;
-  /** A durable call may wait for it, so its calls get keys by which a search can follow them. */
+  /** A durable call may wait for this caller, so its calls get keys by which a search can follow them. */
   readonly offersKeys?: boolean;
 }
 
@@ -78,7 +78,7 @@ const byBlame = (a: Edge, b: Edge): number =>
 
 export class CallCycles {
   readonly #parts: Parts;
-  /** By lane. Each with whether its caller still occupies the lane. */
+  /** The open calls of each lane, each with a check whether its caller still occupies the lane. */
   readonly #open = new Map<string, Map<Edge, () => boolean>>();
   #count = 0;
 
@@ -129,7 +129,7 @@ export class CallCycles {
       });
   };
 
-  /** A stored call would otherwise run as soon as its caller has failed, and could begin the cycle again. */
+  /** Breaks a cycle. A stored call must not run after its caller has failed, because it could begin the cycle again. */
   async #fail(cycle: readonly Edge[], { reason }: AbortSignal): Promise<never> {
     // Plain handlers may lie between.
     const { agent, method, key } = cycle.find((_, at) => cycle[at + 1]?.isDurable !== false) as Edge;

@@ -27,7 +27,7 @@ import type { KindConfig } from '../kind-options.ts';
 import { type Commit, type Draft, drafts, type Memory } from '../memory.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
 
-/** The periodic check of `OwnedRuns` brings the others again. */
+/** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
 
 export class DurableHost implements DurableRuns {
@@ -148,7 +148,7 @@ export class AgentRunner {
     return this.#accepting !== undefined || this.#parts.memory.reads > 0 || this.#execution?.isWorking === true;
   }
 
-  /** Resolves when the call is stored. One command at a time, because one that is sent again could be overtaken. */
+  /** Resolves when the call is stored. Calls are sent one at a time, because a resent one could be overtaken. */
   accept(id: string, call: DurableCall): Promise<void> {
     const input = encodeInput('The message of a durable call', call.message);
     return this.#enqueue(() => this.#startRun(id, input, call));

@@ -58,14 +58,14 @@ type Ending =
   | { readonly why: 'failed'; readonly error: unknown };
 
 const drains = { idle: 'mailbox', leaving: 'mailbox', stale: 'calls', failed: 'calls', lost: 'none' } as const;
-/** Shared, because the stack of an error costs more than the rest of falling asleep. */
+/** All agents share this error, because its stack costs more than the rest of falling asleep. */
 const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
 
 interface Activation {
-  /** Undefined until its record is taken. */
+  /** The instance, once the agent's record is taken. */
   instance: AgentInstance | undefined;
-  /** The first reason for its end. */
+  /** The first reason that was given to end the activation. */
   ending: Ending | undefined;
   /** Resolves with an answer if the agent does not wake. */
   started: Promise<WakeAnswer | undefined>;
@@ -156,7 +156,7 @@ export class Host {
     for (const id of this.#backoffs.keys()) if (kindOfId(id) === kind) this.#backoffs.delete(id);
   }
 
-  /** From now on, new messages go back to their senders. */
+  /** Begins to stop an agent. New messages go back to their senders from now on. */
   #stop(activation: Activation, ending: Ending): void {
     const { instance } = activation;
     if (instance === undefined) return;
@@ -258,7 +258,7 @@ export class Host {
     }
   }
 
-  /** Keeps an agent apart that may be what ends its processes, until the work that it takes up again is over. */
+  /** Isolates an agent that may be what crashes its processes, until the work that it takes up again is over. */
   async #admit(activation: Activation, { id, crashes }: FencedStore, signal: AbortSignal): Promise<void> {
     if (this.#parts.obstacle(id) !== undefined) return this.#stop(activation, { why: 'leaving' });
     const instance = activation.instance as AgentInstance;

@@ -54,7 +54,7 @@ const shortestLingerMs = 20;
 const longestLingerMs = 1_000;
 /** Round trips for gossip to arrive, and for a sender that it has just missed to open a channel. */
 const lingerTrips = 6;
-/** More wakes than a node has room for. Each peer has its own limit of calls. */
+/** The limit of open requests is above what a node has room for, because each peer has its own limit of calls. */
 const maxRequests = 65_536;
 
 export class Sleep {
@@ -148,7 +148,7 @@ export class Sleep {
           context.keepAwake(working);
         },
         done: () => {
-          // Otherwise it would never get the message that has woken it.
+          // An agent that ended earlier would never get the message that has woken it.
           if (idle.get(id) === activity && activity.hasHadMessage) context.done();
           else activity.idleMs = 0;
         },
@@ -213,7 +213,7 @@ export class Sleep {
     const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;
     const leave = async (id: AgentId): Promise<void> => {
       await this.#host.end(id, { why: 'leaving' });
-      // The casts that were left in its mailbox.
+      // The casts that were left in the agent's mailbox must reach its next host.
       if (hasOther()) await messaging.sendQueues.handedOver(id);
     };
     const ids = this.#host.ids().filter((id) => kindOfId(id) === kind);
@@ -279,7 +279,7 @@ export class Sleep {
   /** Deletes an agent that was stopped. Resolves with false if it had no record. */
   async delete(id: AgentId, options: OrderingOptions): Promise<boolean> {
     const hadRecord = await this.#parts.records.delete(id, options);
-    // It may have woken in between, with the state that is deleted now.
+    // The agent may have woken in between, with the state that is deleted now.
     await this.stopIfRegistered(id, options);
     return hadRecord;
   }

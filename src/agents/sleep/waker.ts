@@ -129,7 +129,7 @@ export class MeshWaker implements Waker {
           id,
           kind,
         });
-      // Early in a deploy, most hosts are.
+      // Early in a deploy, most hosts are too old, so asking one does not count as a hop.
       if (answer.is === 'refused' && answer.isTooOld) hops -= 1;
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
@@ -148,7 +148,7 @@ export class MeshWaker implements Waker {
 
   async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
     const { messaging, placer, entries, registry } = this.#parts;
-    // The host counts its own.
+    // This node needs no reservation, because its host counts its own wakes.
     using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
     try {
       const reply = await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs });

@@ -13,11 +13,11 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Store, unwrap } from '../../protocols/store/store.ts';
 import { orphanTopic } from '../../work/holds.ts';
 import {
-  type ArchivedSave,
   type CommandOf,
   clearedSchema,
   listsSchema,
   maxRecordInputBytes,
+  type OrderedSave,
   orphansSchema,
   recordSchema,
   recordsSchema,
@@ -46,7 +46,7 @@ export type HoldResult =
   | {
       readonly outcome: 'taken';
       readonly record: FencedStore;
-      readonly saves: readonly ArchivedSave[];
+      readonly saves: readonly OrderedSave[];
       readonly input: Uint8Array | undefined;
     };
 
@@ -230,7 +230,7 @@ export class AgentRecords implements Records {
   }
 
   /** Returns the state of the winning save, merged with the others. */
-  async #stateOf(kind: string, saves: readonly ArchivedSave[], { merge, signal }: TakeOptions): Promise<Value> {
+  async #stateOf(kind: string, saves: readonly OrderedSave[], { merge, signal }: TakeOptions): Promise<Value> {
     const { client, onError } = this.#store;
     const [winner, ...losers] = inRank(saves);
     if (winner?.state === undefined) return undefined;

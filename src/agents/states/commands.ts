@@ -1,4 +1,4 @@
-/** The commands, queries and answers of the archive and of the records of strong agents. */
+/** The commands, queries and answers for saved states and for the records of strong agents. */
 
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
@@ -27,7 +27,7 @@ const save = v.strictObject({
   kind: name,
   savedAt: whole(1),
   lineage: v.optional(versionVectorSchema),
-  /** Encoded, or a reference. */
+  /** The encoded state, or a reference to it. */
   state: v.optional(storedValue),
 });
 const need = v.picklist(['new', 'open']);
@@ -55,7 +55,7 @@ export const commands = v.variant('kind', [
     of: name,
     /** `supervised`: a spec knows the agent. So its record begins with its first save, and is never an orphan. */
     mode: v.picklist(['create', 'existing', 'orphan', 'supervised']),
-    /** That of the agent's name, so that a supervised run has only one. Default: a new one. */
+    /** The token of the agent's name, so that a supervised run has only one. Default: a new token. */
     token: v.optional(whole(1)),
     input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
   }),
@@ -69,7 +69,7 @@ export const commands = v.variant('kind', [
     ),
     need,
     lists: v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists))),
-    /** The end of the durable call that has made these changes. Its answer is the answer. */
+    /** The end of the durable call that has made these changes. The write answers with this command's answer. */
     ends: v.optional(v.looseObject({ kind: v.literal('journal.append') })),
   }),
   v.strictObject({
@@ -104,12 +104,12 @@ export type Command = v.InferOutput<typeof commands>;
 export type Query = v.InferOutput<typeof queries>;
 export type CommandOf<Verb extends string> = Extract<Command, { kind: `states.${Verb}` }>;
 
-export interface ArchivedSave extends SaveName {
+export interface OrderedSave extends SaveName {
   readonly kind: string;
   readonly state?: Uint8Array | undefined;
 }
 
-export const sizeOf = ({ state }: Pick<ArchivedSave, 'state'>): number => (state === undefined ? 0 : valueBytes(state));
+export const sizeOf = ({ state }: Pick<OrderedSave, 'state'>): number => (state === undefined ? 0 : valueBytes(state));
 
 // Schemas for clients.
 
@@ -119,7 +119,7 @@ export const pageSchema = v.object({ saves: v.array(v.tuple([v.string(), v.strin
 export const filterSchema = v.object({ version: whole(), bytes: v.optional(bytesOf(filterBytes)) });
 export const withdrawnSchema = v.tuple([v.string(), whole()]);
 export const attendedSchema = v.object({ session: whole(), withdrawn: v.array(withdrawnSchema) });
-/** Each with its length. */
+/** The name and the length of each list of an agent. */
 export const listsSchema = v.array(v.tuple([v.string(), whole()]));
 /** [index of the first item, number of items, an encoded array that begins with them]. */
 export const segmentsSchema = v.array(v.tuple([whole(), whole(), storedValue]));

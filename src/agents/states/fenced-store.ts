@@ -46,9 +46,11 @@ export class FencedStore implements StateStore {
   /** A spec knows the agent. */
   readonly isSupervised: boolean;
   token = 0;
-  /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
+  /** How many processes in a row crashed while they held the record. A release or a minute of holding resets it. */
   crashes = 0;
-  /** When it was taken: the lengths of its lists, and whether a durable call could go on. */
+  /**
+   * The lengths of the agent's lists when the record was taken. `isDue` says whether a durable call could go on then.
+   */
   lists: readonly (readonly [list: string, length: number])[] | undefined;
   isDue = false;
   /** A copy of the take may still be on its way. */
@@ -80,7 +82,7 @@ export class FencedStore implements StateStore {
     holder.members.set(id, this);
   }
 
-  /** `data.reason` of its reason is `withdrawn` if the record was deleted. */
+  /** Aborts when the record is lost or released. The error's `data.reason` is `withdrawn` if the record was deleted. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
@@ -93,7 +95,7 @@ export class FencedStore implements StateStore {
     return this.#queue.last;
   }
 
-  /** Makes the next save replace these too. It may have as many `bytes` at the quota. */
+  /** Makes the next save replace these saves too. That save may have as many `bytes`, even at the quota. */
   replace(saves: readonly SaveName[], bytes = 0): void {
     const others = this.#parents.filter((parent) => !saves.some((save) => includes(save, parent)));
     this.#parents = [...others, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
@@ -151,7 +153,7 @@ export class FencedStore implements StateStore {
     const { client, clock } = this.#store;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
-    // Even if it fails, it may be stored. So the next one must be later.
+    // A save that fails may still be stored, so the next one must be later.
     this.#parents = [name];
     const grows = state.length > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
     const need = grows && ends === undefined ? 'new' : 'open';
@@ -253,7 +255,7 @@ export class RecordHolder {
     });
   }
 
-  /** Each read checks this process's clocks. */
+  /** Whether the incarnation has ended. Each read checks the lease against this process's clocks. */
   get isOver(): boolean {
     this.#lease.check();
     return this.#isOver;

@@ -1,5 +1,5 @@
 /**
- * The archive: the saved states of agents that the validators keep, until the application deletes them.
+ * The saved states of agents that the validators keep, until the application deletes them.
  *
  * Intuition: the saves of eventual agents arrive late and twice, because they are accepted without a quorum. So their
  * lineages order them, not their arrival. A save replaces those that it includes. Saves that conflict are all kept, for
@@ -45,7 +45,7 @@ import {
   withdraw,
   withdrawnFrom,
 } from '../../work/holds.ts';
-import { type ArchivedSave, type Command, type CommandOf, commands, type Query, queries, sizeOf } from './commands.ts';
+import { type Command, type CommandOf, commands, type OrderedSave, type Query, queries, sizeOf } from './commands.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import {
@@ -74,7 +74,7 @@ const pageIds = 100;
 /** Whether other reducers keep something of this agent. */
 export type OwnsRows = (rows: RowReader, id: string) => boolean;
 
-export class ArchiveReducer implements RowReducer<Command, Query> {
+export class StatesReducer implements RowReducer<Command, Query> {
   readonly name = 'states';
   readonly commands = commands;
   readonly queries = queries;
@@ -173,7 +173,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
 }
 
 /** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
-function replaces(a: ArchivedSave, b: ArchivedSave, { features }: RowCommandContext): boolean {
+function replaces(a: OrderedSave, b: OrderedSave, { features }: RowCommandContext): boolean {
   if (a.kind !== b.kind) return a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
   return features.deletionMarks ? includes(a, b) : hasSeen(a, b);
 }
@@ -188,7 +188,7 @@ function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: Ro
   }
   const { kind } = hold;
   const before = savesOf(rows, id);
-  // It is a copy, or a later save has overtaken it.
+  // This command is a duplicate, or a later save has overtaken it.
   if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
   if (lists && !editLists(id, lists, { node: client, name: kind }, context)) return refused('INVALID_ARGUMENT', { id });
   putSave(id, { ...save, kind }, { before }, context);

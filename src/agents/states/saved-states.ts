@@ -12,16 +12,16 @@ import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { FetchChunks } from '../../protocols/store/store.ts';
-import type { Archive } from './archive.ts';
-import type { ArchivedSave } from './commands.ts';
+import type { OrderedSave } from './commands.ts';
 import { inlineOf } from './inline.ts';
+import type { OrderedStates } from './ordered-states.ts';
 import { isShort, type OwnStore } from './own-store.ts';
 import { maxHandedOver, type StatePeers } from './peers.ts';
 import { maxStateBytes, type Saved, type SaveName } from './version-vector.ts';
 
 export interface SavedStatesParts {
   readonly store: OwnStore;
-  readonly archive: Archive;
+  readonly orderedStates: OrderedStates;
   /** Undefined in a mesh of one process. */
   readonly peers: StatePeers | undefined;
   /** As in `KindHosts`. */
@@ -46,14 +46,14 @@ const maxAsked = 8;
 
 export class SavedStates {
   readonly store: OwnStore;
-  readonly archive: Archive;
+  readonly orderedStates: OrderedStates;
   readonly #parts: SavedStatesParts;
   readonly #spreading = new Semaphore(maxHandedOver);
 
   constructor(parts: SavedStatesParts) {
     this.#parts = parts;
     this.store = parts.store;
-    this.archive = parts.archive;
+    this.orderedStates = parts.orderedStates;
   }
 
   /**
@@ -69,13 +69,13 @@ export class SavedStates {
   ): Promise<void> {
     const stored = await this.store.put(state);
     using _ = this.store.pin(stored);
-    const isArchived = await this.archive
+    const isOrdered = await this.orderedStates
       .save(agent.id, { kind: agent.kind, savedAt, lineage, state }, need === 'new' ? need : 'open')
       .catch((error: unknown) => {
         if (need !== 'accepted' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
         return false;
       });
-    if (!isArchived) await this.spread(agent, stored);
+    if (!isOrdered) await this.spread(agent, stored);
     publish(stored);
   }
 
@@ -104,14 +104,14 @@ export class SavedStates {
 
   /** Returns a value from this node's disk, the validators or peers, or undefined if none of them supplies it. */
   async load(agent: AgentName, reference: ValueReference): Promise<Uint8Array | undefined> {
-    const { store, archive, onError } = this.#parts;
+    const { store, orderedStates, onError } = this.#parts;
     const own = await store.read(reference);
     if (own !== undefined) return own;
     // A short state is in its row.
-    if (isShort(reference)) for (const save of (await archive.read(agent.id)) ?? []) this.#keepShort(save.state);
-    const loading = isShort(reference) ? undefined : archive.load(reference);
-    const archived = await loading?.catch(ignoring('ARCHIVE_UNAVAILABLE'));
-    const bytes = archived ?? (await store.read(reference, this.#ofPeers(agent)));
+    if (isShort(reference)) for (const save of (await orderedStates.read(agent.id)) ?? []) this.#keepShort(save.state);
+    const loading = isShort(reference) ? undefined : orderedStates.load(reference);
+    const ordered = await loading?.catch(ignoring('ARCHIVE_UNAVAILABLE'));
+    const bytes = ordered ?? (await store.read(reference, this.#ofPeers(agent)));
     // Rejects for a cold state that is out of reach, so that nobody gives it up.
     if (bytes === undefined) await loading;
     if (bytes === undefined || !decodeLarge(bytes).ok) return undefined;
@@ -141,8 +141,8 @@ export class SavedStates {
     await store.flush();
   }
 
-  /** Returns a save of the archive in the form that a spec holds. */
-  savedOf({ state, savedAt, lineage }: ArchivedSave): Saved {
+  /** Returns a save of the replicated store in the form that a spec holds. */
+  savedOf({ state, savedAt, lineage }: OrderedSave): Saved {
     const reference = state && referenceIn(state);
     const stored = reference ?? (state && state.length > maxStateBytes ? this.store.putShort(state) : undefined);
     return { savedAt, lineage, stored, state: state && !stored ? inlineOf(state) : undefined };

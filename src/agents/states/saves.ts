@@ -6,15 +6,15 @@
 import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/store/declare.ts';
 import { type Payer, type RangeOptions, type RowReader, table } from '../../protocols/store/declare.ts';
 import { forgetOrphan } from '../../work/holds.ts';
-import { type ArchivedSave, savedTopic } from './commands.ts';
+import { type OrderedSave, savedTopic } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
 export const deletionMs = 24 * 60 * 60_000;
 
-export interface StoredSave extends ArchivedSave {
-  /** Set on a deletion. */
+export interface StoredSave extends OrderedSave {
+  /** The time until which this save is remembered, if it is a deletion. */
   readonly until?: number | undefined;
 }
 

@@ -219,6 +219,6 @@ function include<T>(set: Set<T>, item: T, isMember: boolean): void {
 }
 
 function tombstoneOf({ author, spec }: WrittenSpec): WrittenSpec {
-  const isArchived = spec.archivedAt === spec.savedAt;
-  return { author, spec: isArchived ? shrunk(spec, shortReference) : { ...spec, state: undefined } };
+  const isOrdered = spec.archivedAt === spec.savedAt;
+  return { author, spec: isOrdered ? shrunk(spec, shortReference) : { ...spec, state: undefined } };
 }

@@ -4,7 +4,7 @@ import type { SavedStates } from '../states/saved-states.ts';
 import type { SpecStore } from './spec-store.ts';
 
 export function namedValuesOf(specs: SpecStore, states: SavedStates): NamedValue[] {
-  const { isReachable } = states.archive;
+  const { isReachable } = states.orderedStates;
   return [...specs.agents.referring].flatMap(({ id, current }) => {
     if (current === undefined) return [];
     const { author, spec, references } = current;

@@ -1,6 +1,6 @@
 /**
  * Decides how long the specs of ended agents stay. One stays for an hour, so that a node that was away does not restart
- * the agent, or until its author has too many. It never goes before the archive has its state.
+ * the agent, or until its author has too many. It never goes before the replicated store has its state.
  */
 import type { Clock } from '../../base/runtime/clock.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
@@ -28,7 +28,7 @@ const keepEndedMs = 60 * 60_000;
  * @limit Agents
  */
 export const maxEndings = 1_000;
-/** An ending stays at least this long after it was archived, so that all live nodes see that. Milliseconds. */
+/** An ending stays at least this long after it was ordered, so that all live nodes see that. Milliseconds. */
 const spreadMs = 10_000;
 
 export class Retention {

@@ -40,7 +40,7 @@ export interface RunStatesParts extends MergeableStoreParts {
 
 type Merge = NonNullable<HostedKind['config']['merge']>;
 
-const noArchive =
+const noOrderedStates =
   'it may have a saved state with the validators, and too few of them answer. It starts by itself when they are back.';
 const noState =
   "its saved state is on no node that can be reached now. It starts by itself when one of them is back. To go on from the last state that the validators have, call agents.resume() or run 'quorate agents resume'.";
@@ -74,7 +74,7 @@ export class RunStates {
     onWait: (why: string) => void,
   ): Promise<[Value, Value]> {
     if (token === undefined) run.instance.attach(new MergeableStore(this.#parts, run));
-    this.#parts.states.archive.forget(run.id);
+    this.#parts.states.orderedStates.forget(run.id);
     let recorded: readonly Saved[] | undefined;
     const search = async (isAgain: boolean) => {
       if (token !== undefined) recorded ??= await this.#takeRecord(run, token, signal);
@@ -123,15 +123,17 @@ export class RunStates {
     const { states, replicator } = this.#parts;
     const { id } = run;
     const current = (): Spec => this.#specs.newest(id)?.spec ?? first;
-    await states.archive.follow();
-    const isUnknown = (): boolean => current().isRecorded || (current().savedAt === 0 && states.archive.mayHave(id));
+    await states.orderedStates.follow();
+    const isUnknown = (): boolean =>
+      current().isRecorded || (current().savedAt === 0 && states.orderedStates.mayHave(id));
     if (recorded !== undefined) {
       if (!this.#reconcileNow(run, recorded)) return undefined;
-      // The archive may be ahead of an ended agent's spec, and of one whose host died during a save.
+      // The replicated store may be ahead of an ended agent's spec, and of one whose host died during a save.
     } else if (isAgain || !first.hasWorked || (current().stored?.bytes ?? 0) > maxStateBytes || isUnknown()) {
       const isAnswered = await replicator.consult(id);
       if (!this.#reconcileNow(run)) return undefined;
-      if (!isAnswered && (isUnknown() || (current().savedAt === 0 && states.archive.isReachable))) return noArchive;
+      if (!isAnswered && (isUnknown() || (current().savedAt === 0 && states.orderedStates.isReachable)))
+        return noOrderedStates;
     }
     await this.#merging.get(id);
     const saved = savedOf(current());

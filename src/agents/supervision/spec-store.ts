@@ -113,11 +113,11 @@ export class SpecStore {
     return spec?.term === term && spec.host === this.self ? spec : undefined;
   }
 
-  /** Adds saves of the archive to the siblings of an agent. */
+  /** Adds saves of the replicated store to the siblings of an agent. */
   offer(id: AgentId, saves: readonly Saved[]): void {
     const { author, spec } = this.newest(id) ?? {};
     if (author === undefined || spec === undefined) return;
-    // A save of this process reaches the archive before its spec.
+    // A save of this process reaches the replicated store before its spec.
     const last = this.agents.get(id)?.lastSave;
     const news = saves.filter((saved) => last === undefined || !isSameSave(last, saved));
     this.#select(
@@ -127,7 +127,7 @@ export class SpecStore {
     );
   }
 
-  #select(id: AgentId, fromDisk: readonly WrittenSpec[] = [], archived: readonly WrittenSpec[] = []) {
+  #select(id: AgentId, fromDisk: readonly WrittenSpec[] = [], ordered: readonly WrittenSpec[] = []) {
     const { current: former, tombstone } = this.agents.get(id) ?? {};
     const { counting: published = [], ignored = [] } = Object.groupBy(this.#parsed(this.#entriesOf(id)), (written) =>
       this.#counts(id, written) ? 'counting' : 'ignored',
@@ -140,7 +140,7 @@ export class SpecStore {
     if (all.length > 0 && tombstone !== undefined) all.push(tombstone);
     const newest = newestOf(all, (host) => this.isLive(host));
     // The states of ignored specs count: if this node's clock is the wrong one, its run outranks theirs.
-    const others = [...ofLatestAgent([...all, ...(former?.siblings ?? [])]), ...ignored, ...archived];
+    const others = [...ofLatestAgent([...all, ...(former?.siblings ?? [])]), ...ignored, ...ordered];
     const current = newest && this.#withSiblings(id, newest, others, published);
     // The author of the reference may die before anybody has fetched the value.
     if (former && current && hasShrunk(former.spec, current.spec)) shrunk(former.spec, this.#keep);
@@ -300,8 +300,8 @@ export class SpecStore {
     return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || this.#space.make());
   }
 
-  /** Says in this node's spec of an ended agent that the archive has its state. */
-  markArchived(id: AgentId): void {
+  /** Says in this node's spec of an ended agent that the replicated store has its state. */
+  markOrdered(id: AgentId): void {
     const own = this.own(id) as Spec;
     this.#put(id, { ...own, archivedAt: own.savedAt });
   }

@@ -1,8 +1,8 @@
 /**
  * Copies the states of eventual agents in the background, to where they outlast a node.
  *
- * - To the archive go those that the feeds will not keep: of ended agents, and those that a spec names by reference.
- *   Without a quorum, large ones go to peers. Hosts are shown what the archive has beyond their specs.
+ * - To the validators go those that the feeds will not keep: of ended agents, and those that a spec names by reference.
+ *   Without a quorum, large ones go to peers. Hosts are shown what the replicated store has beyond their specs.
  * - To this node's disk goes every small value that a spec names by reference, so that any node can take such an agent
  *   over, as if the value were in the feed. What no spec names is dropped.
  */
@@ -12,8 +12,8 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { Archive } from '../states/archive.ts';
 import { encodeInline } from '../states/inline.ts';
+import type { OrderedStates } from '../states/ordered-states.ts';
 import type { Records } from '../states/records.ts';
 import type { SavedStates } from '../states/saved-states.ts';
 import { asDeletion, isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/version-vector.ts';
@@ -43,7 +43,7 @@ const unexplained = { error: undefined, failure: undefined } as const;
 export class StateReplicator {
   readonly #parts: StateReplicatorParts;
   readonly #specs: SpecStore;
-  readonly #archive: Archive;
+  readonly #orderedStates: OrderedStates;
   readonly #due = new Set<AgentId>();
   readonly #working = new Set<AgentId>();
   /** The agents of which this node's disk lacks a value. */
@@ -56,7 +56,7 @@ export class StateReplicator {
   constructor(parts: StateReplicatorParts) {
     this.#parts = parts;
     this.#specs = parts.specs;
-    this.#archive = parts.states.archive;
+    this.#orderedStates = parts.states.orderedStates;
   }
 
   stop(): void {
@@ -64,7 +64,7 @@ export class StateReplicator {
     this.#due.clear();
   }
 
-  /** Why the archive takes no states that were already accepted. States must not grow then. */
+  /** Why the replicated store takes no states that were already accepted. States must not grow then. */
   get refusal(): QuorateError | undefined {
     const { error, at = 0 } = this.#refused ?? {};
     // Longer than until the next try, which renews it.
@@ -76,12 +76,12 @@ export class StateReplicator {
     const newest = this.#specs.newest(id);
     if (newest === undefined) return true;
     const own = newest.isOwnNeeded ? this.#specs.own(id) : undefined;
-    return (own === undefined || this.#archive.has(id, own)) && newest.spec.archivedAt === newest.spec.savedAt;
+    return (own === undefined || this.#orderedStates.has(id, own)) && newest.spec.archivedAt === newest.spec.savedAt;
   }
 
   /** Does in the background what the agent needs. */
   look(id: AgentId): void {
-    this.#archiveSoon(id);
+    this.#orderSoon(id);
     if (this.#lackingOf(id).length === 0) return;
     this.#lacking.add(id);
     if (!this.#isPulling) this.#pull().catch((error: unknown) => this.#report(error));
@@ -102,12 +102,15 @@ export class StateReplicator {
 
   /** Returns whether work on the agent is under way, or must be tried again. */
   isBusyWith(id: AgentId): boolean {
-    return this.#working.has(id) || this.#due.has(id) || this.#unarchived(id).length > 0;
+    return this.#working.has(id) || this.#due.has(id) || this.#unordered(id).length > 0;
   }
 
-  /** Makes the saves of the archive siblings of the agent's spec. Returns false if the validators do not answer. */
+  /**
+   * Makes the saves of the replicated store siblings of the agent's spec. Returns false if the validators do not
+   * answer.
+   */
   async consult(id: AgentId): Promise<boolean> {
-    const saves = await this.#archive.read(id);
+    const saves = await this.#orderedStates.read(id);
     const kind = this.#specs.newest(id)?.spec.kind;
     const { states, check } = this.#parts;
     const ofKind = saves?.flatMap((save) => (save.kind === kind ? [states.savedOf(save)] : [])) ?? [];
@@ -120,18 +123,18 @@ export class StateReplicator {
 
   /** Deletes the state of an agent that has ended. Returns false if it had none. Throws `NO_QUORUM` and `CONFLICT`. */
   async erase(id: AgentId): Promise<boolean> {
-    await this.#archive.whenReachable();
-    let archived = await this.#readEnded(id);
+    await this.#orderedStates.whenReachable();
+    let ordered = await this.#readEnded(id);
     // A run that has not heard of its end may still hold the record.
-    const isRecorded = this.#specs.newest(id)?.spec.isRecorded === true || archived?.some(isFenced) === true;
-    const hadState = archived?.some(({ state }) => state !== undefined) === true;
+    const isRecorded = this.#specs.newest(id)?.spec.isRecorded === true || ordered?.some(isFenced) === true;
+    const hadState = ordered?.some(({ state }) => state !== undefined) === true;
     if (isRecorded) {
       await this.#parts.records.delete(id);
-      archived = await this.#readEnded(id);
+      ordered = await this.#readEnded(id);
     }
     const { spec: former, siblings = [] } = this.#specs.newest(id) ?? {};
     const all = [
-      ...(archived ?? []).map((save) => ({ ...this.#parts.states.savedOf(save), kind: save.kind })),
+      ...(ordered ?? []).map((save) => ({ ...this.#parts.states.savedOf(save), kind: save.kind })),
       ...siblings.map((sibling) => sibling.spec),
       ...(former === undefined ? [] : [former]),
     ];
@@ -149,37 +152,38 @@ export class StateReplicator {
     const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
     const deletion = asDeletion(this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined));
     this.#specs.write(id, spec, { ...deletion, ...unexplained });
-    const isDone = archived === undefined || (await this.#file(id, { ...spec, ...deletion }));
+    const isDone = ordered === undefined || (await this.#file(id, { ...spec, ...deletion }));
     if (!isDone) throw noQuorum(id, 'It is deleted there as soon as they are back.');
     return true;
   }
 
-  async #readEnded(id: AgentId): ReturnType<Archive['read']> {
-    const archived = await this.#archive.read(id);
+  async #readEnded(id: AgentId): ReturnType<OrderedStates['read']> {
+    const ordered = await this.#orderedStates.read(id);
     const spec = this.#specs.newest(id)?.spec;
-    if (archived === undefined && (spec?.isRecorded === true || this.#archive.mayHave(id)))
+    if (ordered === undefined && (spec?.isRecorded === true || this.#orderedStates.mayHave(id)))
       throw noQuorum(id, 'Try again when they are back.');
     if (spec !== undefined && spec.ending === undefined)
       throw new QuorateError('CONFLICT', `Agent '${id}' was started again before its state was deleted.`, { id });
-    return archived;
+    return ordered;
   }
 
-  /** Lets an agent whose state is out of reach go on from the one in the archive, or from none. */
+  /** Lets an agent whose state is out of reach go on from the one in the replicated store, or from none. */
   async giveUpState(id: AgentId): Promise<void> {
     const { states } = this.#parts;
     const lost = this.#specs.newest(id)?.spec;
     if (lost?.stored === undefined || (await states.load({ id, kind: lost.kind }, lost.stored)) !== undefined) return;
-    const archived = await this.#archive.read(id);
+    const ordered = await this.#orderedStates.read(id);
     const spec = this.#specs.newest(id)?.spec;
-    if (spec === undefined || !isSameSave(spec, lost) || (archived === undefined && this.#archive.mayHave(id))) return;
-    // The state is in the archive after all, and the validators that have it are down.
-    if (this.#archive.has(id, spec)) return;
-    const last = archived?.findLast(({ kind }) => kind === spec.kind);
+    if (spec === undefined || !isSameSave(spec, lost) || (ordered === undefined && this.#orderedStates.mayHave(id)))
+      return;
+    // The state is in the replicated store after all, and the validators that have it are down.
+    if (this.#orderedStates.has(id, spec)) return;
+    const last = ordered?.findLast(({ kind }) => kind === spec.kind);
     const { state, stored } = last === undefined ? { state: undefined, stored: undefined } : states.savedOf(last);
     this.#specs.write(id, spec, { ...this.#specs.nextSave(id, spec, spec, state), stored, term: nextRun(spec.term) });
   }
 
-  #archiveSoon(id: AgentId): void {
+  #orderSoon(id: AgentId): void {
     if (this.#hasStopped || this.#working.has(id) || !this.#isDue(id)) return;
     this.#due.add(id);
     this.#work();
@@ -190,14 +194,20 @@ export class StateReplicator {
     if (own === undefined) return false;
     const isRefused = this.#refused !== undefined && this.#parts.clock.now() - this.#refused.at < refusedMs;
     if (this.#mustConsult(id, own) || this.#mayMark(id)) return true;
-    if (this.#unarchived(id).length === 0) return false;
-    return (!isRefused && this.#archive.isReachable) || this.#mustSpread(id, own);
+    if (this.#unordered(id).length === 0) return false;
+    return (!isRefused && this.#orderedStates.isReachable) || this.#mustSpread(id, own);
   }
 
   /** A run that began without asking, or was cut off, may have missed a save that has left the feeds. */
   #mustConsult(id: AgentId, { host, hasBegun }: Spec): boolean {
-    const archive = this.#archive;
-    return host === this.#specs.self && hasBegun && !archive.isKnown(id) && archive.mayHave(id) && archive.isReachable;
+    const orderedStates = this.#orderedStates;
+    return (
+      host === this.#specs.self &&
+      hasBegun &&
+      !orderedStates.isKnown(id) &&
+      orderedStates.mayHave(id) &&
+      orderedStates.isReachable
+    );
   }
 
   #mustSpread(id: AgentId, { stored }: Spec): boolean {
@@ -207,15 +217,18 @@ export class StateReplicator {
     return this.#parts.states.store.has(stored) && this.#specs.hosts.storers().length > 0;
   }
 
-  /** Returns whether this node's spec is that of an ended agent, and can now say that the archive has its state. */
+  /**
+   * Returns whether this node's spec is that of an ended agent, and can now say that the replicated store has its
+   * state.
+   */
   #mayMark(id: AgentId): boolean {
     const { author, spec } = this.#specs.newest(id) ?? {};
     if (author !== this.#specs.self || spec?.ending === undefined || spec.archivedAt === spec.savedAt) return false;
-    return this.#unarchived(id).length === 0;
+    return this.#unordered(id).length === 0;
   }
 
-  /** Returns the saves that this node must bring to the archive. */
-  #unarchived(id: AgentId): readonly Spec[] {
+  /** Returns the saves that this node must bring to the replicated store. */
+  #unordered(id: AgentId): readonly Spec[] {
     const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
     if (own === undefined || newest === undefined) return [];
     const { author, spec, siblings, isOwnNeeded } = newest;
@@ -224,12 +237,12 @@ export class StateReplicator {
     if (spec.ending === undefined) {
       // A scheduler leaves it to the host.
       const isInCharge = isOwnNeeded || spec.host === this.#specs.self || spec.host === undefined;
-      const isWanted = own.stored !== undefined || this.#archive.hasLargeBefore(id, own);
-      return isInCharge && isWanted && !this.#archive.has(id, own) ? [own] : [];
+      const isWanted = own.stored !== undefined || this.#orderedStates.hasLargeBefore(id, own);
+      return isInCharge && isWanted && !this.#orderedStates.has(id, own) ? [own] : [];
     }
     return [own, ...(isAuthor ? siblings.map((sibling) => sibling.spec) : [])].filter((each) => {
-      const isMoot = each.state === undefined && each.stored === undefined && !this.#archive.exists;
-      return !(isMoot || each.archivedAt === each.savedAt || this.#archive.has(id, each));
+      const isMoot = each.state === undefined && each.stored === undefined && !this.#orderedStates.exists;
+      return !(isMoot || each.archivedAt === each.savedAt || this.#orderedStates.has(id, each));
     });
   }
 
@@ -247,7 +260,7 @@ export class StateReplicator {
         .then((isDone) => {
           this.#working.delete(id);
           // It may have changed meanwhile. What has failed waits for the next round.
-          if (isDone) this.#archiveSoon(id);
+          if (isDone) this.#orderSoon(id);
           this.#work();
         });
     }
@@ -261,7 +274,7 @@ export class StateReplicator {
     if (own === undefined) return false;
     if (this.#mustConsult(id, own) && !(await this.consult(id))) return false;
     let isDone = true;
-    for (const spec of this.#unarchived(id)) {
+    for (const spec of this.#unordered(id)) {
       const isFiled = await this.#file(id, spec).catch((error: unknown) => {
         if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) return false;
         if (!isQuorateError(error, 'LIMIT_EXCEEDED') && !isQuorateError(error, 'WRONG_VERSION')) throw error;
@@ -275,18 +288,18 @@ export class StateReplicator {
       const spread = { hash: own.stored.hash, epoch: this.#specs.epoch };
       if (await this.#parts.states.spread({ id, kind: own.kind }, own.stored)) agent.spread = spread;
     }
-    if (!this.#hasStopped && this.#mayMark(id)) this.#specs.markArchived(id);
+    if (!this.#hasStopped && this.#mayMark(id)) this.#specs.markOrdered(id);
     return isDone;
   }
 
   async #file(id: AgentId, spec: Spec): Promise<boolean> {
     const { kind, savedAt, lineage, stored } = spec;
-    if (!this.#archive.isReachable) return false;
-    if (stored !== undefined && (await this.#archive.read(id)) && this.#archive.has(id, spec)) return true;
+    if (!this.#orderedStates.isReachable) return false;
+    if (stored !== undefined && (await this.#orderedStates.read(id)) && this.#orderedStates.has(id, spec)) return true;
     const inline = spec.state === undefined ? undefined : encodeInline(spec.state);
     const state = stored === undefined ? inline : await this.#parts.states.load({ id, kind }, stored);
     if (stored !== undefined && state === undefined) return false;
-    const isFiled = await this.#archive.save(id, { kind, savedAt, lineage, state }, 'open');
+    const isFiled = await this.#orderedStates.save(id, { kind, savedAt, lineage, state }, 'open');
     if (isFiled) this.#refused = undefined;
     return isFiled;
   }

@@ -5,7 +5,7 @@
  * So if a node dies during a step, another node repeats it.
  *
  * An agent is checked when one of its specs changes. One that does not run undisturbed is also checked in each round,
- * since its next step may depend on the time. Only a change of the kinds' hosts or of the archive affects all agents.
+ * since its next step may depend on the time. Only a change of the kinds' hosts or of the store affects all agents.
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -112,7 +112,7 @@ export class Supervisor {
       entries.onNodes(() => this.#scheduler.onNodes()),
       entries.onNodes(checkAgain),
       every(clock, roundMs, () => this.#nextRound()),
-      parts.states.archive.onChange(() => this.checkAll()),
+      parts.states.orderedStates.onChange(() => this.checkAll()),
     ];
     this.#recovery.begin();
   }
@@ -155,7 +155,7 @@ export class Supervisor {
     this.#offer(kind, this.#runs.isLeaving);
     this.#kinds.set(name, kind);
     if (replace) this.#runs.refreshAll(name);
-    void this.#parts.states.archive.follow();
+    void this.#parts.states.orderedStates.follow();
     this.checkAll();
   }
 
@@ -236,7 +236,7 @@ export class Supervisor {
       // Its children end with it.
       for (const child of this.specs.agents.childrenOf(id)) this.#dirty.add(child);
       if (spec.archivedAt > 0 && (spec.state !== undefined || spec.stored !== undefined))
-        this.#parts.states.archive.note(id);
+        this.#parts.states.orderedStates.note(id);
     }
     this.#look();
   }

@@ -9,6 +9,7 @@ import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
+import type { Value } from '../../base/value.ts';
 import { underLease } from '../../protocols/store/store.ts';
 import type { StepContext, StepOptions } from './calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from './failures.ts';
@@ -23,7 +24,7 @@ type AttemptOptions = {
 export interface AttemptParts extends OwnedRun {
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Semaphore;
-  /** Shared by all runs of this node. */
+  /** Makes the runs of this node yield to the event loop. */
   readonly turns: Turns;
   /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
@@ -36,7 +37,7 @@ export interface Step {
   readonly options: AttemptOptions;
   readonly isChild: boolean;
   readonly run: (context: StepContext) => unknown;
-  /** For people: what the step works on, and the id of a child. */
+  /** What the run's history shows of the step: its input, and the id of a child. */
   readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
 }
 
@@ -56,7 +57,7 @@ export interface Job {
   readonly key: string;
   readonly name: string;
   readonly run: (context: StepContext) => unknown;
-  /** It only waits for a child run. That takes no slot, because the child may need it. */
+  /** The job only waits for a child run. It takes no slot, because the child may need one. */
   readonly isChild: boolean;
   readonly isUndo: boolean;
   /** The attempts of earlier owners. */
@@ -85,11 +86,11 @@ export class Attempts {
   readonly #tenure: Tenure;
   /** The run is being handed over. A step that waits for a retry is left to another node. */
   #isLeaving = false;
-  /** Aborts then, or with the end of the tenure. */
+  /** Aborts when the run is handed over, or the tenure ends. */
   readonly #gone = new WideAbort();
   /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
   readonly #halted = new WideAbort();
-  /** Each with `isDetached`. */
+  /** The jobs that are running, each with the `isDetached` that `track` was given. */
   readonly #running = new Map<Promise<boolean>, boolean>();
   /** Set while the run is paused. */
   #pause: PromiseWithResolvers<void> | undefined;
@@ -117,7 +118,7 @@ export class Attempts {
     return this.#withSlot > 0;
   }
 
-  /** All that is running waits for children. */
+  /** Whether every running job only waits for a child. */
   get isWithChildren(): boolean {
     return this.#running.size > 0 && this.#steps().length === 0;
   }
@@ -257,7 +258,7 @@ export class Attempts {
         store.onError(error, `workflow run '${id}'`);
       },
     );
-    /** Set if the attempt is aborted. It keeps its slot until it ends, or for a grace period. */
+    /** An aborted attempt keeps its slot until this resolves: when it ends, or after a grace period. */
     let left: Promise<void> | undefined;
     const linger = (): void => {
       left ??= hasLeft(clock, running, context.signal).then(leave);
@@ -351,7 +352,7 @@ const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORU
 
 /** What the function of a step receives. Its signal is made only if the step reads it. */
 class AttemptContext implements StepContext {
-  /** An own property, so that a copy by spreading has it too. A getter for each object would be much slower. */
+  /** The signal is an own property, so that a spread copies it. A getter for each object would be much slower. */
   static readonly #lazySignal = {
     enumerable: true,
     configurable: true,

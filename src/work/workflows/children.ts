@@ -25,7 +25,7 @@ export interface Child {
   readonly isGenerated: boolean;
   readonly workflow: string;
   readonly input: Uint8Array;
-  /** Its parent may undo it after it is done. */
+  /** The parent may undo the child after it is done. */
   readonly isUndoable: boolean;
   readonly subject?: string | undefined;
 }

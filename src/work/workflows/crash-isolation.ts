@@ -26,7 +26,7 @@ const lastChanceAfterMs = 10_000;
 
 /** The name of a `began` note without a call: the code has done its part, and no step is running. */
 const waitNote = 'wait';
-/** The name of another: the code ran in a client of the owner, and that is lost. */
+/** The name of the note that says that the code ran in a client of the owner, and that the client is lost. */
 export const lossNote = 'lost';
 /** The crashes that count without a note. */
 const firstCrashes = 2;
@@ -44,7 +44,7 @@ class CrashCount {
   isOnCode = false;
   /** The run has failed because it was poison. */
   hasFailedAsPoison = false;
-  /** Since the last progress. */
+  /** The crashes since the run last made progress. */
   #sinceProgress = 0;
   /** The run has failed as poison, and no undo has begun yet. */
   #isReplaying = false;
@@ -92,7 +92,7 @@ class CrashCount {
     this.#highest = Math.max(this.#highest, call ?? -1);
     if (kind === 'taken') this.#forgetNotes();
     else if (kind === 'lost' || (kind === 'began' && call === undefined && name === lossNote)) this.#onLost();
-    // A note with a value is for people.
+    // A note with a value only shows a step in the history.
     else if (kind === 'began' && value === undefined) this.#onBegan(call, name);
     else if (kind === 'left') {
       // These steps were still running when their process stopped in good order.
@@ -156,7 +156,7 @@ export class CrashIsolation {
   readonly crashes = new CrashCount();
   readonly #store: Store;
   readonly #journal: OwnJournal;
-  /** Set from the beginning of the isolation, which may wait for its turn, until its end. */
+  /** The isolation that is under way. It has a permit once the gate has admitted the run. */
   #current: { readonly over: AbortController; permit?: Disposable } | undefined;
   /** This owner has noted a step or a wait since the code began. The journal may not show it yet. */
   #isPastCode = false;
@@ -215,7 +215,7 @@ export class CrashIsolation {
     void this.#journal.write({ kind: 'began', name: waitNote });
   }
 
-  /** The undoing waits for a child, which may need the turn. */
+  /** Ends the isolation while the undoing waits for a child, because the child may need the permit. */
   onChild(): void {
     if (!this.isOn) return;
     this.onQueued();

@@ -156,7 +156,7 @@ export class Execution implements RunControl {
     return this.tenure.over.aborted;
   }
 
-  /** False if it is over, or can be parked. */
+  /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
   get isWorking(): boolean {
     return !this.isOver && (this.#isDelivering || this.#isClosed || this.#ending.aborted || !this.#canPark);
   }
@@ -185,7 +185,7 @@ export class Execution implements RunControl {
     const [journal, isolation, over] = [this.#journal, this.#isolation, this.tenure.over];
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
-    // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
+    // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
     this.#jobs.writeLeftovers();
     await journal.written();
     if (await this.#failIfPoison()) return;
@@ -270,7 +270,7 @@ export class Execution implements RunControl {
     else if (!this.#ending.aborted || call.isChild) call.begin(number);
   }
 
-  /** A replay skips the step, and would number the later calls differently. */
+  /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
   assertOutsideOfSteps(name: string): void {
     if (this.currentStep !== undefined) throw calledInStep(this.id, name);
   }
@@ -491,7 +491,7 @@ export class Execution implements RunControl {
   }
 }
 
-/** One error for all runs, because creating its stack would take a good part of a short run's time. */
+/** All runs share this error, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
 
 /** Resolves when the microtask queue has drained. Must be called from a microtask. */

@@ -35,9 +35,9 @@ export interface StuckReason {
   readonly call: number;
   /** The name of this call in the journal. */
   readonly was: string;
-  /** Its name in the code. */
+  /** The name of this call in the code. */
   readonly is?: string | undefined;
-  /** How many processes in a row exited while running this call. Only in stored journals. */
+  /** The crash count of this call. Only journals that an earlier release stored have it. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
   readonly cause?: Cause;

@@ -27,7 +27,7 @@ import type { WideAbort } from './wide-abort.ts';
 export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
 
 export interface RunParts extends OwnedRun {
-  /** Set if an earlier run may have had this id. */
+  /** A number that sets the keys of the steps apart, if an earlier run may have had this id. */
   readonly mark: number | undefined;
   readonly slowSteps: SlowSteps;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
@@ -49,7 +49,7 @@ export class Jobs {
   readonly #run: RunParts;
   readonly #parts: JobsParts;
   readonly #undone = new Set<number>();
-  /** Replaced by `outcomesOf` when the first entry is read. */
+  /** The outcomes that are not stored yet. The first entry replaces this map by that of `outcomesOf`. */
   #outcomes: Outcomes = new Map<string, Written>();
 
   constructor(run: RunParts, parts: JobsParts) {
@@ -91,12 +91,12 @@ export class Jobs {
     const storing = isFirm ? optimism?.stored : undefined;
     const trying = storing?.then((isStored) => (isStored ? begin() : Promise.reject(abandoned))) ?? begin();
     const performing = trying.then(({ kind, value, tries, error, tookMs, note }) => {
-      note?.(); // In this tick, so that it shares a command with the outcome.
+      note?.(); // The note is written in this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
       else this.#endStep({ kind, value, tries, call, name, tookMs }, isFirm);
     });
-    // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
+    // A rejection means that the step was abandoned. It failed or never started, so there is nothing to undo.
     void attempts.track(performing, isChild);
   }
 
@@ -204,7 +204,7 @@ export class SlowSteps {
   readonly #clock: Clock;
   readonly #stopping: AbortSignal;
   readonly #alarm: Alarm;
-  /** Each with the time at which it is due, the earliest first. */
+  /** The callback of each step with the time at which it is due, the earliest first. */
   readonly #watched = new Map<() => void, number>();
 
   constructor(clock: Clock, stopping: AbortSignal) {
@@ -220,7 +220,7 @@ export class SlowSteps {
     if (at < this.#alarm.at && !this.#stopping.aborted) this.#alarm.set(at);
   }
 
-  /** Returns false if it was not watched, or has been called. */
+  /** Returns false if the callback was not watched, or has been called already. */
   forget(onSlow: () => void): boolean {
     return this.#watched.delete(onSlow);
   }

@@ -14,11 +14,11 @@ import { type Entry, forEver } from './journal/commands.ts';
 export interface Call {
   /** Performs the call and writes its outcome. Not called if the journal has the outcome. */
   readonly begin: (number: number) => void;
-  /** `index` is that of the outcome's entry. */
+  /** Gives the code its result. `index` is the position of the outcome in the journal. */
   readonly resolve: (value: Value, index: number) => void;
   readonly reject: (error: Error) => void;
   readonly errorOf: (failure: Thrown) => Error;
-  /** It begins even in a run that is being undone, to find a child that an earlier owner has started. */
+  /** A child's call begins even in a run that is being undone, to find a child that an earlier owner has started. */
   readonly isChild?: boolean | undefined;
   readonly undo?: ((number: number) => Undo) | undefined;
 }
@@ -39,7 +39,7 @@ export class OpenCalls {
   /** The names under which a call has begun. There are several if the code was changed meanwhile. */
   readonly #names = new Map<number, string[]>();
   readonly #shown = new Map<number, string>();
-  /** For each entry that was added while the run had no owner: when it got one. */
+  /** Maps each entry that was added while the run had no owner to the time at which the run got one. */
   readonly #heard = new Map<number, number>();
   #unheard: number[] | undefined = [];
 
@@ -94,7 +94,7 @@ export class OpenCalls {
     return this.#waits.get(call);
   }
 
-  /** Returns whether a note tells people of this call already. */
+  /** Returns whether the journal has a note that shows this call in the run's history. */
   isShown(call: number, name: string): boolean {
     return this.#shown.get(call) === name;
   }

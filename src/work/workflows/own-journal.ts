@@ -100,7 +100,7 @@ export class OwnJournal {
     return this.#writing?.promise;
   }
 
-  /** Call it when `over` has aborted. */
+  /** Releases those who wait for a write, once `over` has aborted. */
   close(): void {
     this.#writing?.resolve();
   }
@@ -126,7 +126,7 @@ export class OwnJournal {
     return this.#persist(async (within) => {
       const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
       return this.#parts.store.client.load(stored, within).catch((error: unknown) => {
-        // No retry can mend it. As bytes that cannot be decoded, it fails its call.
+        // No retry can mend this value. Its bytes cannot be decoded, so they fail the call.
         if (isQuorateError(error, 'UNSUPPORTED_VALUE')) return stored;
         throw error;
       });

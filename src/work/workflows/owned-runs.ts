@@ -16,10 +16,10 @@ export interface Assignment {
   readonly workflow: string;
   readonly version: number;
   readonly token: number;
-  /** Set if an earlier run may have had this id. It never repeats, and belongs into the keys of the steps. */
+  /** A unique number for the keys of the steps, if an earlier run may have had this id. */
   readonly mark: number | undefined;
   readonly subject?: string | undefined;
-  /** For a durable method: its agent, and the token of the record. */
+  /** The agent of a durable call, and the token with which this node must hold its record. */
   readonly agent?: { readonly id: string; readonly token: number } | undefined;
 }
 
@@ -38,7 +38,7 @@ export interface OwnedRunsParts {
 
 /** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
 const checkMs = 1_500;
-/** With many runs, that time is this long for each page. */
+/** With many runs, the time between two checks is this long for each page. */
 const checkMsPerPage = 200;
 
 export class OwnedRuns {
@@ -46,12 +46,12 @@ export class OwnedRuns {
   readonly #store: Store;
   readonly #parts: OwnedRunsParts;
   readonly #following: Following;
-  /** The runs that events have named since the last read began. That read may bring one, as it was before. */
+  /** The runs that events have named since the last read began. That read may return an outdated state of them. */
   readonly #named = new Set<string>();
   /** All assignments up to this token are known. */
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
-  /** During a read: the runs that were claimed or have ended since it began, with their tokens. It may not know that. */
+  /** The tokens of the runs that were claimed or have ended during the current read, whose answer may be older. */
   #newer: Map<string, number> | undefined;
 
   constructor(store: Store, parts: OwnedRunsParts) {
@@ -95,7 +95,7 @@ export class OwnedRuns {
     this.#following.read();
   }
 
-  /** Call it when the journal of an execution has ended. */
+  /** Forgets an execution whose journal has ended. */
   forget(execution: Execution): void {
     const { id, token } = execution;
     if (this.executions.get(id) !== execution) return;
@@ -114,7 +114,7 @@ export class OwnedRuns {
     const named = [...this.#named].flatMap((id) => this.executions.get(id) ?? []);
     const doubted = new Set(isCheck ? this.executions.values() : named);
     this.#named.clear();
-    // A gap during the read resets it again.
+    // A gap during the read makes the next check due at once.
     if (isCheck) this.#checkAt = Number.POSITIVE_INFINITY;
     this.#newer = new Map();
     try {

@@ -37,9 +37,9 @@ export class Tenure {
   readonly over = new WideAbort();
   /** The run's last entry is on its way to the validators. */
   hasSentEnd = false;
-  /** Undefined if the run goes on, here or elsewhere. */
+  /** The final state of the run. It is undefined if the run goes on, here or elsewhere. */
   endedAs: Head['state'] | undefined;
-  /** Set if this node wrote the end. */
+  /** The run's result or error, if this node wrote it. */
   #end: RunEnd | undefined;
 
   constructor(run: OwnedRun, isOfAgent: boolean, optimism?: Optimism) {

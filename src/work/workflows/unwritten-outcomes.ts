@@ -2,6 +2,7 @@
  * The outcomes of steps that ran on this node and are not in a journal yet. They outlive the execution of their run,
  * because this node may lose the run and get it back.
  */
+
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { Written } from './journal/commands.ts';
 
@@ -12,12 +13,12 @@ export interface Outcomes {
   delete(key: string): void;
 }
 
-/** Room for the largest result, and for many small ones. Above it, the oldest outcomes are dropped. */
+/** The limit has room for the largest result and many small ones. Above it, the oldest outcomes are dropped. */
 const maxBytes = maxLargeValueBytes + (16 << 20);
 const bytesOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
 
 export class UnwrittenOutcomes {
-  /** Only runs that have such outcomes, oldest first. */
+  /** The outcomes of each run that has any, the oldest run first. */
   readonly #runs = new Map<string, Map<string, Written>>();
   #bytes = 0;
 

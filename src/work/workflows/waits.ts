@@ -146,9 +146,9 @@ const isEvent = (label: string): boolean => label.startsWith('event ');
 
 export class Waits {
   readonly #execution: Execution;
-  /** By label: the waits that have no outcome yet. */
+  /** The waits that have no outcome yet, by label. */
   readonly #open = new Map<string, Set<Wait>>();
-  /** By label: the waits for events that have lost a race, and may have taken a signal. */
+  /** The waits for events that have lost a race and may have taken a signal, by label. */
   readonly #losers = new Map<string, Set<Wait>>();
   /** For each wait, how many entries the code had received when it began. */
   readonly #deliveredAtBegin = new WeakMap<Wait, number>();
@@ -212,7 +212,7 @@ export class Waits {
 
   /** The loser of a plain race stays open until now, because the code may still await it or let it race again. */
   async #takeUnread(label: string): Promise<Signal | undefined> {
-    await undefined; // It may do that in this very expression.
+    await undefined; // The code may do so in the very expression that began the new wait.
     for (const loser of this.#losers.get(label) ?? []) {
       remove(this.#losers, loser);
       if (!isLost(loser)) continue;
@@ -253,7 +253,7 @@ type Callback = ((value: never) => unknown) | null | undefined;
 interface RacePromise extends Promise<unknown> {
   /** The wait that the promise stems from, directly or through `then`. */
   entrant: Wait | undefined;
-  /** It was made by `then`, and has no listener itself. So its first listener adds no interest. */
+  /** The promise was made by `then`, and has no listener itself. So its first listener adds no interest. */
   isLast: boolean;
 }
 
@@ -264,7 +264,7 @@ interface Race {
   readonly contenders: RacePromise[];
 }
 
-/** By the function that resolves the race. */
+/** The open races, by the function that resolves each. */
 const races = new WeakMap<object, Race>();
 const { then } = Promise.prototype;
 

@@ -22,7 +22,7 @@ import type { WorkflowOptions } from './workflows.ts';
 
 export interface WorkerParts {
   readonly store: Store;
-  /** The worker aborts it when it has stopped. */
+  /** The worker aborts this controller when it has stopped. */
   readonly stopping: AbortController;
   readonly startChild: (
     child: Child,

@@ -4,7 +4,7 @@ import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
 import type { FencedStore } from '../../../src/agents/states/fenced-store.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import type { TakeOptions } from '../../../src/agents/states/records.ts';
-import { ArchiveReducer } from '../../../src/agents/states/reducer.ts';
+import { StatesReducer } from '../../../src/agents/states/reducer.ts';
 import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { descend, type Saved, supersede } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
@@ -14,7 +14,7 @@ import { type Fault, SharedOrder, settle } from '../../protocols/store/local-sto
 import { runs } from '../../simulation/seeds.ts';
 
 function scene() {
-  const shared = new SharedOrder([new ArchiveReducer()]);
+  const shared = new SharedOrder([new StatesReducer()]);
   const validator = shared.node();
   const node = (identity = createIdentity()) => {
     const store = shared.node(identity);

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ArchivedSave } from '../../../src/agents/states/commands.ts';
+import type { OrderedSave } from '../../../src/agents/states/commands.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
-import { ArchiveReducer, maxConflicts } from '../../../src/agents/states/reducer.ts';
+import { maxConflicts, StatesReducer } from '../../../src/agents/states/reducer.ts';
 import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { asDeletion, descend, includes, type Saved } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
@@ -14,7 +14,7 @@ const after = (parent: Saved, at: number, isDeletion = false): Saved =>
   descend(parent, isDeletion ? undefined : at, { branch: at, claim: 1 }, at);
 
 function archive(format?: number) {
-  const machine = new CoordinationMachine([new ArchiveReducer()], undefined, { format });
+  const machine = new CoordinationMachine([new StatesReducer()], undefined, { format });
   const read = (bytes: Uint8Array) => (decodePayload(bytes) as unknown as { value: unknown[] }).value[0];
   const ask = (query: object) => read(machine.query(encodePayload(query, 1_000)));
   let seq = 0;
@@ -24,7 +24,7 @@ function archive(format?: number) {
       const command = encodePayload({ kind: 'states.save', id, save, need: 'new' }, 1_000);
       return read(machine.apply(command, { seq: ++seq, time, client: 'n' as never, validators: [] }));
     },
-    kept: () => (ask({ kind: 'states.get', id: 'ada' }) as ArchivedSave[]).map(({ savedAt }) => savedAt).sort(),
+    kept: () => (ask({ kind: 'states.get', id: 'ada' }) as OrderedSave[]).map(({ savedAt }) => savedAt).sort(),
     filter: (version: number) => ask({ kind: 'states.filter', version }) as { version: number; bytes?: Uint8Array },
   };
 }

@@ -1,5 +1,5 @@
 /** The streams reducer in a machine. The test is the clock and the clients. */
-import { ArchiveReducer } from '../../../src/agents/states/reducer.ts';
+import { StatesReducer } from '../../../src/agents/states/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
@@ -21,7 +21,7 @@ export class Rig {
   #seq = 0;
 
   constructor(quotaBytes?: number, format?: number) {
-    this.machine = new CoordinationMachine([new StreamsReducer(), new ArchiveReducer()], undefined, {
+    this.machine = new CoordinationMachine([new StreamsReducer(), new StatesReducer()], undefined, {
       quotaBytes,
       format,
     });

@@ -74,7 +74,7 @@ function indexKeysOf(run: Run): IndexKeys {
 
 interface Loaded {
   readonly run: Run;
-  /** What the rows say now. */
+  /** The head as it is stored now. */
   stored: readonly Value[] | undefined;
   keys: IndexKeys;
 }

@@ -26,7 +26,7 @@ export const maxCalls = 1_000_000;
 export const maxServed = 100;
 /** Maximum length of a node's name, in characters. */
 export const maxNodeName = 80;
-/** Kept short, because an unresponsive node keeps its runs for this long. */
+/** A lease is short, because an unresponsive node keeps its runs for this long. */
 const maxLeaseMs = 60_000;
 /** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
 export const maxBatchBytes = 40 * 1024;
@@ -119,11 +119,11 @@ const appendCommand = v.strictObject({
   id: name,
   token: whole(1),
   entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
-  /** It comes with a save of the run's agent, so it is refused if the run is being undone. */
+  /** The append comes with a save of the run's agent, so it is refused if the run is being undone. */
   commits: flag,
 });
 
-/** The most frequent come first, because they are tried in order. */
+/** The most frequent commands come first, because the variants are tried in order. */
 export const journalCommands = v.variant('kind', [
   appendCommand,
   v.strictObject({
@@ -195,7 +195,7 @@ export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done
 const reading = {
   id: name,
   after: v.optional(whole()),
-  /** Skips all entries but that many. */
+  /** Reads only this many entries, from the end of the journal. */
   last: v.optional(whole(1)),
   /** Shows notes, durations, and the results of a run that has ended. Without it, a note looks like a wait of no call. */
   details: flag,
@@ -216,7 +216,7 @@ export const journalQueries = v.variant('kind', [
     node,
     after: v.optional(whole()),
     known: v.optional(whole()),
-    /** Lists the runs of its agents, and not those of its workflows. */
+    /** Lists the runs of the node's agents, and not those of its workflows. */
     agent: flag,
   }),
   v.strictObject({

@@ -33,7 +33,7 @@ export function cancel(change: Change, run: Run, node: NodeId): void {
   change.context.emit(runTopic(run.id), true);
 }
 
-/** Call it when a run begins to be undone. From then on it can start no child. */
+/** Has the children cancelled when a run begins to be undone. From then on the run can start no child. */
 export function cancelChildren({ rows, deferred }: Change, run: Run): void {
   if (rows.first(children, [run.number, part.child]) === undefined) return;
   run.cancelledUpTo = 0;
@@ -60,7 +60,7 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
   if (run.copying === undefined) return true;
   const { rows, runs, time } = change;
   const source = runs.get(run.source as number);
-  // Their agent was deleted, so this run is about to go too.
+  // The agent of both runs was deleted, so the rerun is about to go too.
   if (source === undefined || (source.isForgotten && !isResumed(source))) return true;
   for (; run.copying < source.length && run.settled < run.reused; run.copying += 1) {
     if (budget.left <= 0) return false;
@@ -69,9 +69,9 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     const { kind, call = 0 } = entry;
     const isOutcome = kind === 'done' || kind === 'failed';
     run.hasDiverged ||= isOutcome ? call >= run.reused : kind === 'failing' || kind === 'cancel';
-    // Such as a wait that has lost a race against a later call, or a child that the undoing has cancelled.
+    // A later call may have caused a failure: a wait has lost a race, or the undoing has cancelled a child.
     if (!isOutcome || call >= run.reused || (kind === 'failed' && run.hasDiverged)) continue;
-    // With its former time, the sleeps and timeouts that follow would be over at once.
+    // If the entry kept its former time, the sleeps and timeouts that follow would be over at once.
     add(rows, run, { ...entry, at: time });
   }
   run.copying = undefined;

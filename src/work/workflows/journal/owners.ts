@@ -159,7 +159,7 @@ export function park({ runs, context, time }: Change, run: Run, { length, until,
   if (run.parkedUntil !== forEver) context.schedule(timer(run, run.parkedUntil), payerOf(run));
 }
 
-/** Call it when the run of an agent may have more to do, or has ended. Does nothing for other runs. */
+/** Has the agent of a run advanced, because the run may have more to do or has ended. Other runs are ignored. */
 export function unpark({ context, agents }: Change, run: Run | undefined): void {
   if (run?.agent === undefined) return;
   if (run.parkedUntil !== undefined && run.parkedUntil !== forEver) context.unschedule(timer(run, run.parkedUntil));

@@ -71,7 +71,7 @@ type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` }
  * Unread signals from one node to one run. More are refused with `LIMIT_EXCEEDED`.
  * @limit Workflows
  */
-const maxSignals = 1_000; // Not across nodes, because a few could then exhaust it for the others.
+const maxSignals = 1_000; // The limit is for each node, so that a few cannot exhaust it for the others.
 /** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */
@@ -241,7 +241,7 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind:
 
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value }: Command<'tell'>): Answer {
   const { rows, workers } = change;
-  timeOut(change, run); // Its deadline may be late.
+  timeOut(change, run); // The run's deadline may be late, and an overdue wait must not take the signal.
   const sent = { name: `event ${name}`, node, value };
   if (what === 'approve') {
     const approved = approve(change, run, { name: `${name}`, node, value });

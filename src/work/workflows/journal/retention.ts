@@ -1,4 +1,5 @@
 /** How long an ended run is kept. */
+
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { bitsOf } from './bloom.ts';
 import type { Change } from './change.ts';
@@ -8,7 +9,7 @@ import { children, part, usedIds } from './tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 const keptMs = 7 * 24 * 3_600_000;
-/** It lasts this long even then, so that those who wait for the run can read its result. */
+/** The shortest retention when space is needed, so that those who wait for the run can read its result. */
 const readMs = 60_000;
 /** The time that a running parent gets to store the result of its child. */
 const collectMs = 3_600_000;

@@ -66,15 +66,15 @@ export interface Run {
   isGenerated: boolean;
   /** An earlier run may have had this id. */
   isReused: boolean;
-  /** The keys of its steps contain its number, to set them apart from those of that run. */
+  /** The keys of the run's steps contain its number, to set them apart from those of an earlier run with this id. */
   isMarked: boolean;
-  /** Its parent may undo it after it has ended. */
+  /** The parent may undo this run after it has ended. */
   isUndoable: boolean;
-  /** How often it has continued as new. */
+  /** How often the run has continued as new. */
   continued: number;
-  /** If it has: the digest of the first input. */
+  /** The digest of the first input, if the run has continued as new. */
   firstInput: string | undefined;
-  /** The key of its mailbox, if that has or had rows. */
+  /** The key of the run's mailbox, if that has or had rows. */
   mailbox: number | undefined;
   /** How many unread events were put back into the mailbox. */
   returned: number;
@@ -84,14 +84,14 @@ export interface Run {
   source: number | undefined;
   rerunOf: string | undefined;
   reused: number;
-  /** While those are being copied: the index of the original's next entry. */
+  /** The index of the original's next entry, while a rerun copies its outcomes. */
   copying: number | undefined;
   /** For an original: the id of its latest rerun, and how many reruns are still copying. */
   rerunAs: string | undefined;
   copiers: number;
   /** For a rerun: the copying has passed an entry that is not reused. Later failures may be due to that. */
   hasDiverged: boolean;
-  /** When its waits are next checked for timeouts. */
+  /** The agreed time at which the run's waits are next checked for timeouts. */
   timeoutAt: number | undefined;
   /** For a durable method (`owners.ts`): its agent, and the token of the record that its latest owner held. */
   agent: string | undefined;
@@ -99,7 +99,7 @@ export interface Run {
   parkedUntil: number | undefined;
   /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
   forAgent: string | undefined;
-  /** The user for whom it runs. */
+  /** The user for whom the run works. */
   subject: string | undefined;
 }
 
@@ -158,7 +158,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   subject: undefined,
 });
 
-// Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
+// Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
 
 // biome-ignore format: a table
 const fieldsOf = (run: Run): Value[] => [

@@ -54,7 +54,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
       return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
     }
     const isOwn = parent !== undefined && known.parent === parent.number;
-    // It may have been started without `undoable`.
+    // The child may have been started without `undoable`.
     if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
     // The answer to the first claim may have been lost.
     if (claimant !== undefined && known.owner === claimant) change.context.emit(nodeTopic(claimant), id);
@@ -106,7 +106,7 @@ export function startCall(
   return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
 }
 
-/** The keys of its steps always have its number, so that no id of an agent's runs needs to be remembered. */
+/** Gives a run its subject and agent. The keys of a durable call have its number, so its id need not be remembered. */
 function giveTo(
   run: Run,
   { agent, version, forAgent, subject }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent'>,
@@ -233,7 +233,7 @@ function replace(change: Change, node: NodeId, stuck: Run, run: Run): void {
   change.context.emit(runTopic(stuck.id), true);
 }
 
-/** Call it when a run has undone a call. If the outcome came from another run, no further rerun may take it from there. */
+/** Marks an undone call in the runs that its outcome was copied from, so that no further rerun takes it from there. */
 export function invalidateSources({ runs }: Change, run: Run, call: number): void {
   let copy: Run | undefined = run;
   for (let depth = 0; depth < maxSources && copy?.source !== undefined && call < copy.reused; depth++) {

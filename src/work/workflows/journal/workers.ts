@@ -14,11 +14,11 @@ export interface Worker {
   /** The node's runs up to this token are from an earlier session, and are being reassigned. */
   readonly floor: number;
   name: string | undefined;
-  /** When its lease ends. */
+  /** The agreed time at which the worker's lease ends. */
   until: number;
-  /** How many runs it owns in this session. */
+  /** How many runs the worker owns in this session. */
   load: number;
-  /** The token of the last run that it was given. */
+  /** The token of the last run that the worker was given. */
   latest: number;
 }
 
@@ -58,7 +58,7 @@ export interface PlacementHints {
 
 export class Workers {
   readonly #rows: Rows;
-  /** Each with what its row says now. */
+  /** The workers that this change has read or added, each with its row as it is stored now. */
   readonly #held = new Map<NodeId, { readonly worker: Worker; readonly stored: Stored | undefined }>();
   readonly #candidates = new Map<string, readonly Candidate[]>();
 

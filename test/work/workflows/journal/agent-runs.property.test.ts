@@ -1,7 +1,7 @@
 /** The calls and the list of one agent against a plain model, while its record changes hands and is deleted. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ArchiveReducer } from '../../../../src/agents/states/reducer.ts';
+import { StatesReducer } from '../../../../src/agents/states/reducer.ts';
 import { fencedAfter, type SaveName } from '../../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { msToStamp } from '../../../../src/base/runtime/hlc.ts';
@@ -19,7 +19,7 @@ const scripts = fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3)), { maxLe
 
 it('calls end in order and once, each with its change of the list, and a deletion leaves no run', () => {
   const property = fc.property(scripts, (script) => {
-    const journals = new Journals(new CoordinationMachine([new JournalReducer(), new ArchiveReducer()]));
+    const journals = new Journals(new CoordinationMachine([new JournalReducer(), new StatesReducer()]));
     let [queue, list, saves] = [[] as string[], [] as string[], [] as SaveName[]];
     let [holder, token, attempt, count] = [0, 0, 0, 0];
     const writes: [number, Value][] = [];

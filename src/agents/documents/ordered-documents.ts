@@ -18,7 +18,7 @@ import { kindKey, specKey } from '../supervision/entries.ts';
 import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
 import { idsAbove } from './store.ts';
 
-export interface ArchiveParts {
+export interface OrderedDocumentsParts {
   readonly status: () => OrderingStatus;
   /** Documents are made before coordination. */
   readonly client: () => CommandClient;
@@ -30,10 +30,10 @@ export interface ArchiveParts {
 const startingMs = 1_000;
 
 export class OrderedDocuments implements DocumentArchive {
-  readonly #parts: ArchiveParts;
+  readonly #parts: OrderedDocumentsParts;
   #startedBy = 0;
 
-  constructor(parts: ArchiveParts) {
+  constructor(parts: OrderedDocumentsParts) {
     this.#parts = parts;
   }
 

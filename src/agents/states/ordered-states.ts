@@ -1,4 +1,4 @@
-/** A node's client of the archive (`reducer.ts`), and what it knows of the archive while no quorum is reachable. */
+/** A node's client for the states that the validators keep (`reducer.ts`), and what it knows without a quorum. */
 import { keepNewest } from '../../base/collections/newest.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { encodeReference, type ValueReference } from '../../base/encoding/value-reference.ts';
@@ -11,12 +11,12 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { type CommandClient, isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
 import type { SavedAgent } from '../agents.ts';
-import { type ArchivedSave, filterSchema, pageSchema, savesSchema, sizeOf } from './commands.ts';
+import { filterSchema, type OrderedSave, pageSchema, savesSchema, sizeOf } from './commands.ts';
 import { IdFilter } from './id-filter.ts';
 import type { OwnStore } from './own-store.ts';
 import { includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
-export interface ArchiveParts {
+export interface OrderedStatesParts {
   readonly clock: Clock;
   readonly client: CommandClient;
   readonly status: () => Pick<OrderingStatus, 'group' | 'present' | 'quorum'>;
@@ -32,16 +32,16 @@ const tickMs = 1_000;
 const refreshMs = 30_000;
 /** After this time a start goes on as if there were no quorum. Longer than a change of the primary. Milliseconds. */
 const readMs = 3_000;
-/** The most agents whose archived saves are remembered: more than one node runs. */
+/** The most agents whose ordered saves are remembered: more than one node runs. */
 const maxKnown = 20_000;
 
 type Known = SaveName & { readonly bytes: number };
 
-export class Archive {
-  readonly #parts: ArchiveParts;
+export class OrderedStates {
+  readonly #parts: OrderedStatesParts;
   readonly #events: Emitter<{ change: undefined }>;
   readonly #filter = new IdFilter();
-  /** The saves that the archive is known to have, or to have replaced, since the quorum last came back. */
+  /** The saves that the replicated store is known to have, or to have replaced, since the quorum last came back. */
   readonly #known = new Map<AgentId, readonly Known[]>();
   /** The questions in flight. They are given up when the quorum is lost. */
   readonly #asking = new Set<AbortController>();
@@ -57,7 +57,7 @@ export class Archive {
   #stopTicking: (() => void) | undefined;
   #hasStopped = false;
 
-  constructor(parts: ArchiveParts) {
+  constructor(parts: OrderedStatesParts) {
     this.#parts = parts;
     this.#events = new Emitter((error) => parts.onError(error, 'saved states of agents'));
   }
@@ -72,12 +72,12 @@ export class Archive {
     return this.#parts.status().group !== undefined;
   }
 
-  /** Calls `listener` when the quorum is back, or the archive has more ids. */
+  /** Calls `listener` when the quorum is back, or the replicated store has more ids. */
   onChange(listener: () => void): () => void {
     return this.#events.on('change', listener);
   }
 
-  /** Starts following the archive. Resolves when `mayHave` knows what this node's disk knows. Idempotent. */
+  /** Starts following the replicated store. Resolves when `mayHave` knows what this node's disk knows. Idempotent. */
   follow(): Promise<void> {
     if (this.#hasStopped) return Promise.resolve();
     if (this.#restored !== undefined) return this.#restored;
@@ -102,7 +102,7 @@ export class Archive {
     await this.#write().catch((error: unknown) => this.#report(error));
   }
 
-  /** Returns false if the archive had no state of this agent when this node last heard of it. */
+  /** Returns false if the replicated store had no state of this agent when this node last heard of it. */
   mayHave(id: AgentId): boolean {
     if (this.#filter.covers(id)) return true;
     if (this.#hasRefreshed) return false;
@@ -112,12 +112,14 @@ export class Archive {
     return versions.some(([, version]) => typeof version === 'number' && version > this.#version);
   }
 
-  /** Notes that the archive has a state of this agent. */
+  /** Notes that the replicated store has a state of this agent. */
   note(id: AgentId): void {
     if (this.#filter.add(id)) this.#isUnwritten = true;
   }
 
-  /** Returns whether the archive was read for this agent since the quorum last came back, and since `forget`. */
+  /**
+   * Returns whether the replicated store was read for this agent since the quorum last came back, and since `forget`.
+   */
   isKnown(id: AgentId): boolean {
     return this.#known.has(id);
   }
@@ -126,19 +128,19 @@ export class Archive {
     this.#known.delete(id);
   }
 
-  /** Returns whether the archive is known to have this save, or one that includes it. */
+  /** Returns whether the replicated store is known to have this save, or one that includes it. */
   has(id: AgentId, save: SaveName): boolean {
     return save.savedAt === 0 || (this.#known.get(id)?.some((known) => includes(known, save)) ?? false);
   }
 
-  /** Returns whether the archive is known to hold a large state that this save has replaced. */
+  /** Returns whether the replicated store is known to hold a large state that this save has replaced. */
   hasLargeBefore(id: AgentId, save: SaveName): boolean {
     const isReplaced = (known: Known): boolean => includes(save, known) && !includes(known, save);
     return this.#known.get(id)?.some((known) => known.bytes > maxStateBytes && isReplaced(known)) ?? false;
   }
 
   /** Returns the saves of an agent, or undefined if the validators do not answer. */
-  read(id: AgentId): Promise<readonly ArchivedSave[] | undefined> {
+  read(id: AgentId): Promise<readonly OrderedSave[] | undefined> {
     const { client } = this.#parts;
     return this.#ask(async (signal) => {
       const answer = await client.query({ kind: 'states.get', id }, { signal, timeoutMs: readMs });
@@ -156,7 +158,10 @@ export class Archive {
     }
   }
 
-  /** Returns a large state, or undefined if the validators do not have it or do not answer. Throws `ARCHIVE_UNAVAILABLE`. */
+  /**
+   * Returns a large state, or undefined if the validators do not have it or do not answer. Throws
+   * `ARCHIVE_UNAVAILABLE`.
+   */
   load(reference: ValueReference): Promise<Uint8Array | undefined> {
     return this.#ask((signal) =>
       this.#parts.client.load(encodeReference(reference), { signal }).catch((error: unknown) => {
@@ -170,7 +175,7 @@ export class Archive {
    * Resolves with true when a quorum has the save on disk, and with false if the validators do not answer, hold too
    * many saves that conflict with it, or have given the record to a strong run. Throws `LIMIT_EXCEEDED` at the quota, and `WRONG_VERSION`.
    */
-  async save(id: AgentId, save: ArchivedSave, need: 'new' | 'open'): Promise<boolean> {
+  async save(id: AgentId, save: OrderedSave, need: 'new' | 'open'): Promise<boolean> {
     const command = { kind: 'states.save', id, save, need };
     const answer = await this.#ask((signal) => this.#parts.client.repeat(command, { signal, need, retryUnsent: true }));
     if (answer === undefined || (!answer.ok && answer.code === 'CONFLICT')) return false;
@@ -208,7 +213,7 @@ export class Archive {
     const { group, present, quorum } = this.#parts.status();
     const reached = !this.#hasStopped && quorum > 0 && present.length >= quorum ? group : undefined;
     if (reached !== this.#group) {
-      // Saves of the other side of a partition are unknown here, and another group has another archive.
+      // Saves of the other side of a partition are unknown here, and another group has another replicated store.
       this.#group = reached;
       this.#known.clear();
       this.#refreshAt = 0;
@@ -274,6 +279,6 @@ export class Archive {
   }
 }
 
-function knownOf(save: ArchivedSave): Known {
+function knownOf(save: OrderedSave): Known {
   return { savedAt: save.savedAt, lineage: save.lineage, bytes: sizeOf(save) };
 }
