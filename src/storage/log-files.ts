@@ -13,7 +13,7 @@ export interface LogFile {
    * fewer than given. `bytes` must not change until then.
    */
   write(bytes: Uint8Array, offset: number): Promise<number>;
-  /** The same, but it blocks. Absent where a sync is a call of its own: there it takes milliseconds. */
+  /** Like `write`, but blocks the thread. It is absent where a sync is a separate call, which takes milliseconds. */
   readonly writeNow?: ((bytes: Uint8Array, offset: number) => number) | undefined;
   close(): Promise<void>;
 }

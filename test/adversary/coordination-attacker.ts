@@ -11,9 +11,15 @@ import { createIdentity, type Identity } from '../../src/base/identity/identity.
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import type { Value } from '../../src/base/value.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
-import { decodeMessage, encodeMessage, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
+import {
+  type CommandResult,
+  decodeMessage,
+  decodeOutcome,
+  encodeMessage,
+  requestBody,
+  requestBytes,
+} from '../../src/protocols/pbft/encoding.ts';
 import { bodyBytes, type Message, type Operation, type Request } from '../../src/protocols/pbft/messages.ts';
-import { type CommandResult, decodeOutcome } from '../../src/protocols/pbft/outcome.ts';
 import { defineGroup, type GroupDefinition } from '../../src/protocols/store/group/definition.ts';
 import {
   decodeGroupFrame,

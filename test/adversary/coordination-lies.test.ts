@@ -3,14 +3,13 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
-import { encodeMessage } from '../../src/protocols/pbft/encoding.ts';
+import { encodeMessage, encodeOutcome } from '../../src/protocols/pbft/encoding.ts';
 import {
   type CheckpointProof,
   checkpointBytes,
   type Message,
   proposalBytes,
 } from '../../src/protocols/pbft/messages.ts';
-import { encodeOutcome } from '../../src/protocols/pbft/outcome.ts';
 import { statementBytes } from '../../src/protocols/store/certificates/certificate.ts';
 import { verifyCertificate } from '../../src/protocols/store/certificates/verify.ts';
 import { defineGroup, encodeDefinition, idOf } from '../../src/protocols/store/group/definition.ts';

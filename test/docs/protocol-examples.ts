@@ -26,7 +26,7 @@ import {
   encodeRequest,
 } from '../../src/protocols/messaging/frames.ts';
 import { rejected } from '../../src/protocols/messaging/outcome.ts';
-import { encodeMessage, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
+import { encodeMessage, encodeOutcome, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
 import {
   bodyBytes,
   makeBatch,
@@ -34,7 +34,6 @@ import {
   proposalBytes,
   type Request,
 } from '../../src/protocols/pbft/messages.ts';
-import { encodeOutcome } from '../../src/protocols/pbft/outcome.ts';
 import { encodeSync } from '../../src/protocols/replication/sync-wire.ts';
 import { statementBytes } from '../../src/protocols/store/certificates/certificate.ts';
 import { defineGroup, encodeDefinition, type GroupDefinition } from '../../src/protocols/store/group/definition.ts';

@@ -26,7 +26,7 @@ const allowed = {
   'integrations/sessions/checkout.ts': 'stored names of files',
   'node/site/site-home.ts': 'folders whose names are escaped today',
   'protocols/store/client/client.ts': 'hasFormat',
-  'protocols/store/client/format-gate.ts': 'the gate for data',
+  'protocols/store/client/client.ts': 'the gate for data',
   'protocols/store/machine/formats.ts': 'what format 7 adds to rows',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
   'storage/document-records.ts': 'stored copies that name no owner',

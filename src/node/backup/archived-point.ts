@@ -13,7 +13,7 @@ import { type ArchivePart, type Base, blocksOf } from '../../protocols/store/arc
 import { type Replayed, replayArchive } from '../../protocols/store/archive/replay.ts';
 import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { continueGroup } from '../../protocols/store/group/recovery.ts';
-import type { KnownValue, MachineValues } from '../../protocols/store/machine/value-counts.ts';
+import type { KnownValue, MachineValues } from '../../protocols/store/machine/row-store.ts';
 import { ColdMarks } from '../../protocols/store/values/cold-marks.ts';
 import { holderOf } from '../../protocols/store/values/released-values.ts';
 import { assemble, dataPartsOf } from '../../protocols/store/values/tree-walk.ts';

@@ -8,7 +8,7 @@ import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts';
 import type { ArchivePart } from '../../protocols/store/archive/part.ts';
-import type { MachineValues } from '../../protocols/store/machine/value-counts.ts';
+import type { MachineValues } from '../../protocols/store/machine/row-store.ts';
 import { dataPartsOf } from '../../protocols/store/values/tree-walk.ts';
 import type { ChunkStore, Hash } from '../../storage/chunk-store.ts';
 

@@ -8,7 +8,7 @@ import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { applicationStateOf } from '../../protocols/pbft/replicated.ts';
 import { coordinationParameters } from '../../protocols/store/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../protocols/store/machine/machine.ts';
-import type { KnownValue, MachineValues } from '../../protocols/store/machine/value-counts.ts';
+import type { KnownValue, MachineValues } from '../../protocols/store/machine/row-store.ts';
 import { ColdMarks } from '../../protocols/store/values/cold-marks.ts';
 import { requireCounts } from '../../protocols/store/values/counted-chunks.ts';
 import { holderOf } from '../../protocols/store/values/released-values.ts';

@@ -1,7 +1,7 @@
 /** The inputs and effects of the client core (client.ts). */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { CommandResult } from './encoding.ts';
 import type { Message } from './messages.ts';
-import type { CommandResult } from './outcome.ts';
 import type { Accepted } from './validate.ts';
 
 export interface ClientOptions {

@@ -13,10 +13,11 @@
  * - A command abandoned at its deadline is acknowledged, so it cannot run after the next request.
  *   Its outcome is reported as unknown.
  */
+
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
-import { expireReads, onReadReply, restartReads, startRead } from './client-reads.ts';
 import {
   agreed,
   type ClientState,
@@ -25,24 +26,25 @@ import {
   isQuorumInReach,
   likelyPrimary,
   type Outstanding,
+  type OutstandingRead,
   type Queued,
   retryTimeoutOf,
   silentSince,
   type Waiting,
 } from './client-state.ts';
 import type { Now } from './effects.ts';
-import { requestBody, requestBytes } from './encoding.ts';
-import { type GroupParameters, weakQuorumOf } from './group.ts';
+import { decodeOutcome, type Outcome, requestBody, requestBytes } from './encoding.ts';
+import { type GroupParameters, quorumOf, weakQuorumOf } from './group.ts';
 import {
   bodyBytes,
   type CatchUp,
   emptyStatus,
   isUnsigned,
   type Operation,
+  type ReadReply,
   type Reply,
   type Request,
 } from './messages.ts';
-import { decodeOutcome, type Outcome } from './outcome.ts';
 import type { Accepted } from './validate.ts';
 
 export function stepClient(state: ClientState, input: ClientInput, now: Now): ClientEffect[] {
@@ -326,7 +328,7 @@ function retry(turn: ClientTurn, entry: Outstanding): void {
   // The validators may have changed. Any validator answers this query at once.
   askValidators(turn);
   entry.retries = Math.min(entry.retries + 1, 2);
-  entry.retryAt = now + retryTimeoutOf(state, state.options.retryMs) * 2 ** entry.retries;
+  entry.retryAt = now + backoffDelay(entry.retries, retryTimeoutOf(state, state.options.retryMs));
 }
 
 function setAlarm(turn: ClientTurn): void {
@@ -370,4 +372,63 @@ function learnGroup(turn: ClientTurn, { epochs, checkpoint }: CatchUp): void {
     state.opening?.replies.clear();
   }
   if (state.group !== before) restartReads(turn);
+}
+
+/** A read goes to all validators at once, and is ordered if no quorum agrees. The proof is in reads.ts. */
+function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 'read' }>): void {
+  const { state, now } = turn;
+  const { id, query, ordered } = input;
+  if (state.reads.size >= state.options.maxQueued) {
+    complete(turn, id, { kind: 'overloaded' });
+    return;
+  }
+  const number = state.nextRead++;
+  const deadline = now + (input.timeoutMs ?? state.options.deadlineMs);
+  const read: OutstandingRead = { number, id, query, ordered, replies: new Map(), since: now, deadline, dueAt: now };
+  state.reads.set(number, read);
+  ask(turn, read);
+}
+
+function ask({ state, now, effects }: ClientTurn, read: OutstandingRead): void {
+  const { number, query, ordered, since, deadline } = read;
+  const { readTimeoutMs, retryMs } = state.options;
+  // A read that cannot be ordered is repeated, at intervals that double.
+  const shortestMs = ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs;
+  read.dueAt = Math.min(deadline, now + retryTimeoutOf(state, shortestMs, deadline - now));
+  effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
+}
+
+/** Puts the open reads to the validators of a new epoch. Answers of different epochs never add up to a quorum. */
+function restartReads(turn: ClientTurn): void {
+  for (const read of turn.state.reads.values()) {
+    read.replies.clear();
+    ask(turn, read);
+  }
+}
+
+function onReadReply(turn: ClientTurn, from: NodeId, { number, epoch, result }: ReadReply): void {
+  const { state } = turn;
+  const read = state.reads.get(number);
+  // A replica in an earlier epoch lacks writes. In a later epoch, the quorum is not the one that this client knows.
+  if (read === undefined || epoch !== state.group.epoch) return;
+  const needed = read.ordered === undefined ? weakQuorumOf(state.group) : quorumOf(state.group);
+  if (!agreed(read.replies, from, result, needed)) return;
+  state.reads.delete(number);
+  complete(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
+}
+
+/** Fails reads that have timed out. Orders or repeats those that found no quorum. */
+function expireReads(turn: ClientTurn): void {
+  const { state, now } = turn;
+  for (const read of state.reads.values()) {
+    const { number, id, since, deadline, dueAt, ordered } = read;
+    if (now < dueAt) continue;
+    if (now >= deadline) {
+      state.reads.delete(number);
+      complete(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
+    } else if (ordered !== undefined) {
+      state.reads.delete(number);
+      state.queue.push({ id, operation: ordered, since, deadline });
+    } else ask(turn, read);
+  }
 }

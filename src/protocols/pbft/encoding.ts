@@ -1,5 +1,6 @@
 /** Messages to bytes and back. Decoding checks size and shape only; validate.ts checks what they mean. */
 import { type Field, list, Reader, record, type ValueOf, Writer } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { type GroupParameters, idLength, nodeId } from './group.ts';
 import {
   type Batch,
@@ -219,4 +220,116 @@ function readMessage(r: Reader, type: MessageType, limits: GroupParameters): Dec
     default:
       return { message: { type, ...plainMessages[type].read(r) } as Message, requestBodies: [] };
   }
+}
+
+export type CommandResult =
+  | { readonly ok: true; readonly value: Uint8Array }
+  /**
+   * `failed`: the application threw. `too-large`: the result exceeded the group's limit. `postponed`: the client had
+   * used up its share of the batch, so the command did not run and must be sent again.
+   */
+  | { readonly ok: false; readonly reason: 'failed' | 'too-large' | 'postponed' };
+
+/** The outcome of a request, as encoded in a reply's `result`. */
+export type Outcome =
+  | { readonly kind: 'done'; readonly results: readonly CommandResult[] }
+  | { readonly kind: 'opened'; readonly session: number }
+  /** The session was evicted or replaced. It is unknown whether the request ran before that. */
+  | { readonly kind: 'no-session' }
+  /** Executed before and acknowledged by the client, so the reply is gone. */
+  | { readonly kind: 'acknowledged' }
+  /** Executed before; the reply was dropped because the client's cached replies grew too large. */
+  | { readonly kind: 'forgotten' }
+  /** Too many unacknowledged requests; not executed. */
+  | { readonly kind: 'beyond-window' }
+  /** A reconfiguration vote was counted. The change takes effect after sequence `effective`; 0 if undecided. */
+  | { readonly kind: 'voted'; readonly effective: number }
+  /** The vote was not counted: the voter is not a validator, the list is invalid, or another change is in progress. */
+  | { readonly kind: 'refused' };
+
+const outcomeKinds = [
+  'done',
+  'opened',
+  'no-session',
+  'acknowledged',
+  'forgotten',
+  'beyond-window',
+  'voted',
+  'refused',
+] as const;
+const failureReasons = ['failed', 'too-large', 'postponed'] as const;
+
+export function encodeOutcome(outcome: Outcome): Uint8Array {
+  const w = new Writer().uint(outcomeKinds.indexOf(outcome.kind));
+  if (outcome.kind === 'opened') w.uint(outcome.session);
+  else if (outcome.kind === 'voted') w.uint(outcome.effective);
+  else if (outcome.kind === 'done') {
+    w.list(outcome.results, (inner, result) => {
+      if (result.ok) inner.uint(0).bytes(result.value);
+      else inner.uint(1 + failureReasons.indexOf(result.reason));
+    });
+  }
+  return w.finish();
+}
+
+/** Decodes an outcome. Returns undefined if the bytes are malformed. */
+export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
+  const r = new Reader(bytes);
+  const kind = outcomeKinds[r.uint()];
+  let outcome: Outcome | undefined;
+  if (kind === 'opened') outcome = { kind, session: r.uint() };
+  else if (kind === 'voted') outcome = { kind, effective: r.uint() };
+  else if (kind === 'done')
+    outcome = { kind, results: r.list(bytes.length, (inner) => readResult(inner, bytes.length)) };
+  else if (kind !== undefined) outcome = { kind };
+  return r.complete ? outcome : undefined;
+}
+
+function readResult(r: Reader, maxLength: number): CommandResult {
+  const status = r.uint();
+  if (status === 0) return { ok: true, value: r.bytes(maxLength) };
+  const reason = failureReasons[status - 1];
+  if (reason === undefined) r.failed = true;
+  return { ok: false, reason: reason ?? 'failed' };
+}
+
+type OwnMessage = Extract<Message, { type: 'request' | 'read' | 'reply' | 'readReply' }>;
+/**
+ * A packet is a message as drivers hand it to each other. Between the client and the replica of one node, it stays an
+ * object. Nobody writes to the bytes inside: callers get copies when a result is decoded.
+ */
+export type Packet = Uint8Array | OwnMessage;
+export type SendPacket = (to: NodeId, packet: Packet) => void;
+
+const mayStayObject = (message: Message): message is OwnMessage =>
+  message.type === 'request' || message.type === 'read' || message.type === 'reply' || message.type === 'readReply';
+
+export const isEncoded = (packet: Packet): packet is Uint8Array => ArrayBuffer.isView(packet);
+
+export const numberOf = (packet: Packet): number =>
+  isEncoded(packet) ? (packet[0] ?? 0) : messageNumbers[packet.type];
+
+export const bytesOf = (packet: Packet): Uint8Array => (isEncoded(packet) ? packet : encodeMessage(packet));
+
+export const sizeOf = (packet: Packet): number =>
+  (!isEncoded(packet) && packet.type === 'request' ? packet.bytes : bytesOf(packet)).length;
+
+/** Encodes the message at most once. */
+export function sendPackets(self: NodeId, to: readonly NodeId[], message: Message, send: SendPacket): void {
+  let bytes: Uint8Array | undefined;
+  for (const peer of to) {
+    if (peer === self && mayStayObject(message)) send(peer, message);
+    else {
+      bytes ??= encodeMessage(message);
+      send(peer, bytes);
+    }
+  }
+}
+
+export function openPacket(packet: Packet, limits: GroupParameters): Decoded | 'too-large' | 'malformed' {
+  if (isEncoded(packet)) return decodeMessage(packet, limits);
+  if (packet.type !== 'request') return { message: packet, requestBodies: [] };
+  // The log and the backups get these bytes, so they must pass the same checks. That makes views, and no copy.
+  const decoded = decodeRequest(packet.bytes, limits);
+  return decoded === undefined ? 'malformed' : { message: decoded.request, requestBodies: [decoded.body] };
 }

@@ -2,7 +2,9 @@
  * Executes committed batches in order, without gaps, exactly once. Sends replies to clients, and answers reads that
  * were waiting for a sequence.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { makeCheckpoint } from './checkpoints.ts';
 import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
@@ -143,7 +145,7 @@ export function fetchMissing(turn: Turn): void {
     // On a narrow link the answer may be queued behind others. Asking again and again would fill the link with copies.
     const quietSince = slot.fetches === 0 ? slot.fetchedAt : Math.max(slot.fetchedAt, state.progressAt);
     const doublings = Math.min(maxDoublings, Math.floor(slot.fetches / (from.length + 1)));
-    if (now.monotonicMs - quietSince < answerTimeOf(state) * 2 ** doublings) continue;
+    if (now.monotonicMs - quietSince < backoffDelay(doublings, answerTimeOf(state))) continue;
     slot.fetchedAt = now.monotonicMs;
     const holder = from[slot.fetches++ % from.length];
     if (holder !== undefined) send(turn, holder, { type: 'fetchBatch', seq, digest: wanted });

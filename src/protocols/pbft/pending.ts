@@ -12,7 +12,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { GroupParameters } from './group.ts';
 import type { Request } from './messages.ts';
-import { type RequestStatus, requestStatus, type SessionTable } from './sessions.ts';
+import { type ClientTable, type RequestStatus, requestStatus } from './sessions.ts';
 
 interface PendingRequest {
   readonly request: Request;
@@ -171,7 +171,7 @@ export function restartThrottledWaits(
 export function removeExecuted(
   pending: Pending,
   executed: readonly Request[],
-  sessions: SessionTable,
+  sessions: ClientTable,
   parameters: GroupParameters,
   now: number,
 ): void {
@@ -184,7 +184,7 @@ export function removeExecuted(
 /** Removes every settled request. Used after state transfer, which may settle any of them. */
 export function removeAllExecuted(
   pending: Pending,
-  sessions: SessionTable,
+  sessions: ClientTable,
   parameters: GroupParameters,
   now: number,
 ): void {
@@ -195,7 +195,7 @@ function pruneQueue(
   pending: Pending,
   queue: ClientQueue,
   executed: Request | undefined,
-  sessions: SessionTable,
+  sessions: ClientTable,
   parameters: GroupParameters,
   now: number,
 ): void {

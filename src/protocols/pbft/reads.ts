@@ -1,6 +1,6 @@
 /**
  * Answers reads without ordering them. The client accepts a result once a quorum of one epoch's validators has sent it
- * in that epoch (client-reads.ts). If no quorum agrees, the client orders the read instead.
+ * in that epoch (client.ts). If no quorum agrees, the client orders the read instead.
  *
  * Why such a read is linearizable. Let e be that epoch, and w a write that any client had seen before the read began.
  * Two quorums of e share an honest replica, and all the answers equal that replica's.

@@ -16,6 +16,7 @@
 
 import { type Reader, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Outcome } from './encoding.ts';
 import {
   type Group,
   type GroupParameters,
@@ -26,7 +27,6 @@ import {
   validatorsProblem,
 } from './group.ts';
 import { type Digest, digestOf, maxEpochs } from './messages.ts';
-import type { Outcome } from './outcome.ts';
 import { maxValidators, resilienceProblem } from './quorum.ts';
 
 /** The part of the replicated state that names the validators; the same everywhere at the same sequence. */

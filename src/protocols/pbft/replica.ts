@@ -33,6 +33,7 @@ import { sliceCost } from './pacing.ts';
 import { onRead } from './reads.ts';
 import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
+import { clockSeq, onClock } from './timekeeping.ts';
 import { onCatchUp, onFetched, onFetchState, onStatePart, onStored } from './transfer.ts';
 import type { Accepted } from './validate.ts';
 import {
@@ -44,7 +45,6 @@ import {
   resumeStepDown,
   resumeViewChange,
 } from './view-change.ts';
-import { clockSeq, onClock } from './wall-clocks.ts';
 
 /** Handles one input. The driver must carry out the effects in order, as effects.ts describes. */
 export function step(state: ReplicaState, input: Input, now: Now): Effect[] {

@@ -6,10 +6,10 @@ import { hash } from 'node:crypto';
 import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Application, FatalApplicationError } from './application.ts';
+import type { CommandResult, Outcome } from './encoding.ts';
 import type { Group, GroupParameters } from './group.ts';
 import type { Batch, CheckpointHead, Digest, Request } from './messages.ts';
 import { digestOf } from './messages.ts';
-import type { CommandResult, Outcome } from './outcome.ts';
 import {
   createMembership,
   type Membership,
@@ -19,17 +19,17 @@ import {
   writeMembership,
 } from './reconfiguration.ts';
 import {
-  createSessionTable,
+  type ClientTable,
+  createClientTable,
   executeOnce,
   expireReplies,
   readSessions,
-  type SessionTable,
   writeSessions,
 } from './sessions.ts';
 
 export interface Replicated {
   readonly application: Application;
-  sessions: SessionTable;
+  sessions: ClientTable;
   membership: Membership;
   /** Agreed time, milliseconds since 1970; never goes back. */
   time: number;
@@ -42,7 +42,7 @@ export interface Replicated {
 export function createReplicated(application: Application, founders: Group): Replicated {
   return {
     application,
-    sessions: createSessionTable(),
+    sessions: createClientTable(),
     membership: createMembership(founders),
     time: 0,
     executed: 0,

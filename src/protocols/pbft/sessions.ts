@@ -11,11 +11,11 @@
 
 import type { Reader, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { encodeOutcome, type Outcome } from './encoding.ts';
 import type { GroupParameters } from './group.ts';
 import type { Request } from './messages.ts';
-import { encodeOutcome, type Outcome } from './outcome.ts';
 
-interface Session {
+interface ClientRecord {
   readonly id: number;
   readonly incarnation: number;
   acknowledged: number;
@@ -26,22 +26,22 @@ interface Session {
   used: number;
 }
 
-export interface SessionTable {
-  readonly sessions: Map<NodeId, Session>;
+export interface ClientTable {
+  readonly sessions: Map<NodeId, ClientRecord>;
   /** The source of session ids and of `used` values. */
   counter: number;
   /** The total for all sessions. */
   replyBytes: number;
 }
 
-export const createSessionTable = (): SessionTable => ({ sessions: new Map(), counter: 0, replyBytes: 0 });
+export const createClientTable = (): ClientTable => ({ sessions: new Map(), counter: 0, replyBytes: 0 });
 
 const dropped = new Uint8Array(0);
 
 /** How long a silent client can ask for its last replies again, at least. Milliseconds. */
 export const keepRepliesMs = 4 * 60_000;
 
-const byUse = (a: Session, b: Session): number => a.used - b.used || a.id - b.id;
+const byUse = (a: ClientRecord, b: ClientRecord): number => a.used - b.used || a.id - b.id;
 
 /** The status of a request before it is executed. */
 export type RequestStatus =
@@ -53,7 +53,7 @@ export type RequestStatus =
 
 const answered = (outcome: Outcome): RequestStatus => ({ kind: 'answered', result: encodeOutcome(outcome) });
 
-export function requestStatus(table: SessionTable, request: Request, limits: GroupParameters): RequestStatus {
+export function requestStatus(table: ClientTable, request: Request, limits: GroupParameters): RequestStatus {
   const session = table.sessions.get(request.client);
   if (request.operation.kind === 'open') {
     if (session === undefined || request.number > session.incarnation) return { kind: 'fresh' };
@@ -73,7 +73,7 @@ export function requestStatus(table: SessionTable, request: Request, limits: Gro
 
 /** Executes a request with `run` unless it already ran. Returns the encoded outcome in both cases. Replies that expire need `time`. */
 export function executeOnce(
-  table: SessionTable,
+  table: ClientTable,
   request: Request,
   limits: GroupParameters,
   run: () => Outcome,
@@ -84,7 +84,7 @@ export function executeOnce(
   if (status.kind === 'unknown-session') return encodeOutcome({ kind: 'no-session' });
   if (request.operation.kind === 'open')
     return encodeOutcome({ kind: 'opened', session: open(table, request, limits, time) });
-  const session = table.sessions.get(request.client) as Session;
+  const session = table.sessions.get(request.client) as ClientRecord;
   const before = session.replyBytes;
   acknowledge(session, request.acknowledged);
   // Copy the reply. It may be stored indefinitely, and would retain a whole buffer of the encoder's pool.
@@ -98,7 +98,7 @@ export function executeOnce(
   return result;
 }
 
-function open(table: SessionTable, request: Request, limits: GroupParameters, time: number | undefined): number {
+function open(table: ClientTable, request: Request, limits: GroupParameters, time: number | undefined): number {
   const { sessions } = table;
   if (!sessions.has(request.client) && sessions.size >= limits.maxSessions) {
     const [oldest] = sessions.entries().reduce((a, b) => (byUse(a[1], b[1]) < 0 ? a : b));
@@ -117,12 +117,12 @@ function open(table: SessionTable, request: Request, limits: GroupParameters, ti
   return id;
 }
 
-function close(table: SessionTable, client: NodeId): void {
+function close(table: ClientTable, client: NodeId): void {
   table.replyBytes -= table.sessions.get(client)?.replyBytes ?? 0;
   table.sessions.delete(client);
 }
 
-function acknowledge(session: Session, number: number): void {
+function acknowledge(session: ClientRecord, number: number): void {
   if (number <= session.acknowledged) return;
   session.acknowledged = number;
   for (const [replied, result] of session.replies) {
@@ -133,7 +133,7 @@ function acknowledge(session: Session, number: number): void {
 }
 
 /** Drops replies in the order of execution, never the newest; the numbers stay, so nothing runs twice. */
-function dropOldReplies(session: Session, maxBytes: number): void {
+function dropOldReplies(session: ClientRecord, maxBytes: number): void {
   let left = session.replies.size - 1;
   for (const [number, result] of session.replies) {
     if (session.replyBytes <= maxBytes || left-- <= 0) return;
@@ -146,7 +146,7 @@ function dropOldReplies(session: Session, maxBytes: number): void {
  * Limits all cached replies together to `maxBytes`, a quarter of the state. Otherwise many clients, each within its own
  * limit, could make the state too large. Drops replies down to half of that, least recently used sessions first.
  */
-function makeRoom(table: SessionTable, current: Session, maxBytes: number): void {
+function makeRoom(table: ClientTable, current: ClientRecord, maxBytes: number): void {
   if (table.replyBytes <= maxBytes) return;
   for (const session of [...table.sessions.values()].sort(byUse)) {
     if (table.replyBytes <= maxBytes / 2) return;
@@ -155,18 +155,18 @@ function makeRoom(table: SessionTable, current: Session, maxBytes: number): void
 }
 
 /** Drops the replies to silent clients. They would keep data in every checkpoint, long after it was deleted. */
-export function expireReplies(table: SessionTable, time: number): void {
+export function expireReplies(table: ClientTable, time: number): void {
   for (const session of table.sessions.values()) if (time - session.used >= keepRepliesMs) dropReplies(table, session);
 }
 
-function dropReplies(table: SessionTable, session: Session): void {
+function dropReplies(table: ClientTable, session: ClientRecord): void {
   table.replyBytes -= session.replyBytes;
   session.replyBytes = 0;
   for (const number of session.replies.keys()) session.replies.set(number, dropped);
 }
 
 /** Writes sessions sorted by client, and replies in order of execution, so that equal tables give equal bytes. */
-export function writeSessions(w: Writer, table: SessionTable): void {
+export function writeSessions(w: Writer, table: ClientTable): void {
   const sorted = [...table.sessions].sort(([a], [b]) => (a < b ? -1 : 1));
   w.uint(table.counter).list(sorted, (one, [client, session]) => {
     one.text(client).uint(session.id).uint(session.incarnation).uint(session.acknowledged).uint(session.used);
@@ -174,8 +174,8 @@ export function writeSessions(w: Writer, table: SessionTable): void {
   });
 }
 
-export function readSessions(r: Reader, limits: GroupParameters): SessionTable {
-  const table: SessionTable = { ...createSessionTable(), counter: r.uint() };
+export function readSessions(r: Reader, limits: GroupParameters): ClientTable {
+  const table: ClientTable = { ...createClientTable(), counter: r.uint() };
   const maxReply = Number.MAX_SAFE_INTEGER;
   const entries = r.list(limits.maxSessions, (one) => {
     const client = one.text(64) as NodeId;

@@ -19,9 +19,9 @@ import {
   send,
   type Turn,
 } from './state.ts';
+import { tellClock } from './timekeeping.ts';
 import { askForParts } from './transfer.ts';
 import { askForCertified, noteView, withdrawSuspicion } from './view-change.ts';
-import { tellClock } from './wall-clocks.ts';
 
 /** The most requests forwarded to the primary with each status. */
 const maxRelayed = 16;

@@ -1,17 +1,25 @@
 /**
  * The time that a replica proposes, and the times that it accepts. Both come from one clock (`agreed-time.ts`), which
- * follows the wall clocks of a quorum (`wall-clocks.ts`).
+ * follows the wall clocks of a quorum. Validators tell each other their wall clocks with each status.
  *
  * At every replica, a view starts from the last agreed time. So a malicious primary can gain the skew that backups
  * tolerate only once, not with each batch, and a new primary continues from the time of the previous one.
  * A replica that has just started uses the later of the wall clocks' median and the time in its log, unless it
  * leads a new epoch (`takeOverClock`).
+ *
+ * Intuition: agreed time cannot go back, so no single clock may move it. A replica corrects its estimate only as far as
+ * a quorum of wall clocks says that it is off. It keeps each peer's clock relative to its own monotonic clock, so a
+ * jump of its own wall clock changes one vote only.
  */
+
+import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { readClock } from './agreed-time.ts';
 import type { Now } from './effects.ts';
-import type { Batch } from './messages.ts';
-import type { ReplicaState } from './state.ts';
-import { medianWallTime, wallTimeNear } from './wall-clocks.ts';
+import { isValidator } from './group.ts';
+import type { Batch, StatePart } from './messages.ts';
+import { quorum } from './quorum.ts';
+import { peerOf, type ReplicaState, send, type Turn } from './state.ts';
 
 /** An older state shows that the group stood still meanwhile, so a new primary starts from the wall clocks. */
 const maxTakenLagMs = 60_000;
@@ -53,4 +61,64 @@ export function noteAgreed(state: ReplicaState, { time }: Batch, seenAt: number)
   if (time === 0) return; // A null batch. Other empty batches count: they set the time too.
   // A primary can send a batch long before those that precede it. Their time was not yet valid at `seenAt`.
   if (time === state.replicated.time) state.agreed = { time, at: seenAt };
+}
+
+/** Within this distance the own clock is used, because those of peers seem late by the delay of the network. */
+const toleranceMs = 1_000;
+/** Sending a clock is optional. A peer that has sent this many statuses without one votes for the own clock. */
+const maxStatusesWithoutClock = 3;
+
+/** No state is fetched for this sequence. So a peer that reads no clocks ignores one in this form. */
+export const clockSeq = 0;
+const [telling, asking] = [0, 1];
+
+const clockMessage = ({ wallMs }: Now, part: number): StatePart => ({
+  type: 'statePart',
+  seq: clockSeq,
+  part,
+  bytes: new Writer().uint(Math.max(0, Math.round(wallMs))).finish(),
+});
+
+/** Sends this replica's clock. While it knows too few others, it asks for theirs. */
+export function tellClock({ state, now, effects }: Turn, to: readonly NodeId[]): void {
+  if (!isValidator(state.group, state.self)) return;
+  effects.push({ type: 'send', to, message: clockMessage(now, votesOf(state, now) === undefined ? asking : telling) });
+}
+
+export function onClock(turn: Turn, from: NodeId, { part, bytes }: StatePart): void {
+  const { state, now } = turn;
+  const reader = new Reader(bytes);
+  const wallMs = reader.uint();
+  if (!reader.complete || !isValidator(state.group, from)) return;
+  peerOf(turn, from).clockOffset = wallMs - now.monotonicMs;
+  if (part === asking) send(turn, from, clockMessage(now, telling));
+}
+
+/** Returns what the known wall clocks show now, in rising order, if they are a quorum. */
+function votesOf({ group, self, peers }: ReplicaState, { monotonicMs, wallMs }: Now): number[] | undefined {
+  const votes: number[] = [];
+  for (const id of group.validators) {
+    const { clockOffset, statuses = 0 } = peers.get(id) ?? {};
+    if (id !== self && clockOffset !== undefined) votes.push(monotonicMs + clockOffset);
+    else if (id === self || statuses >= maxStatusesWithoutClock) votes.push(wallMs);
+  }
+  return votes.length < quorum(group.validators.length, group.f) ? undefined : votes.sort((a, b) => a - b);
+}
+
+const preferringOwn = (time: number, { wallMs }: Now): number =>
+  Math.abs(wallMs - time) <= toleranceMs ? wallMs : time;
+
+/** Returns the time to start from: the lower median of the clocks. Undefined while too few of them are known. */
+function medianWallTime(state: ReplicaState, now: Now): number | undefined {
+  const votes = votesOf(state, now);
+  return votes && preferringOwn(votes[(votes.length - 1) >> 1] as number, now);
+}
+
+/** Returns the time nearest to `estimate` that no quorum of clocks is ahead of, and that none is behind. */
+function wallTimeNear(estimate: number, state: ReplicaState, now: Now): number {
+  const votes = votesOf(state, now);
+  if (votes === undefined) return preferringOwn(estimate, now);
+  const needed = quorum(state.group.validators.length, state.group.f);
+  const [earliest, latest] = [votes[votes.length - needed] as number, votes[needed - 1] as number];
+  return preferringOwn(Math.min(Math.max(estimate, earliest), latest), now);
 }

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Decoded, foundingDigest, headDigest } from './encoding.ts';
+import { type Decoded, foundingDigest, headDigest, openPacket, type Packet } from './encoding.ts';
 import { type Group, type GroupParameters, isValidator, preparesNeededBy, primaryOf, quorumOf } from './group.ts';
 import {
   bodyBytes,
@@ -26,7 +26,6 @@ import {
   type Request,
   type ViewChange,
 } from './messages.ts';
-import { openPacket, type Packet } from './packets.ts';
 import { resilienceProblem } from './quorum.ts';
 import { planNewView } from './re-proposals.ts';
 

@@ -17,7 +17,16 @@ import type { CommandClient } from './client/client.ts';
 import type { Sessions } from './client/session.ts';
 import type { Suspects } from './client/suspects.ts';
 
-export { decodeStored, type ErrorMessages, isReleased, otherVersion, parseReply, unwrap } from './client/answers.ts';
+export {
+  decodeStored,
+  defineRefusals,
+  type ErrorMessages,
+  isReleased,
+  otherVersion,
+  parseReply,
+  type ReasonOf,
+  unwrap,
+} from './client/answers.ts';
 export {
   checkNames,
   encodedWithin,
@@ -33,20 +42,20 @@ export {
 } from './client/arguments.ts';
 export { type CommandClient, isExpected, isRetryable } from './client/client.ts';
 export type { TopicListener } from './client/keyed-waits.ts';
+export type { RetryOptions, Sent } from './client/ordering.ts';
 export {
   grantLost,
   isOver,
+  type KeptLease,
   type Lease,
   type LossReason,
   leaseAfter,
   leaseFromNow,
   leftOf,
+  longLease,
   lossReasonOf,
   underLease,
-} from './client/lease.ts';
-export type { RetryOptions, Sent } from './client/ordering.ts';
-export { defineRefusals, type ReasonOf } from './client/refusals.ts';
-export { type KeptLease, longLease } from './client/session.ts';
+} from './client/session.ts';
 export { defaultMaxCrashes, isLastChance, isPoison, isSuspect } from './client/suspects.ts';
 export type { Following } from './client/watcher.ts';
 export type { FetchChunks } from './values/tree-walk.ts';

@@ -3,8 +3,7 @@
  * Then it walks the live tree by key, to find pages that are missing or damaged before a command needs them.
  */
 import type { Hash } from '../chunk-store.ts';
-import { type Child, childIndex, isLeaf, type Page } from './page.ts';
-import { defaultPageBytes } from './page-edits.ts';
+import { type Child, childIndex, defaultPageBytes, isLeaf, type Page } from './page.ts';
 import type { RowTree } from './row-tree.ts';
 import { checkedPage, type PagePosition, positionOf, readPage, readPageBytes } from './stored-pages.ts';
 

@@ -12,30 +12,28 @@ import {
   type Child,
   childIndex,
   countBelow,
+  defaultPageBytes,
   encodePage,
+  fitTogether,
+  insertChild,
+  insertRow,
   isLeaf,
+  isSparse,
   type Leaf,
   maxKeyLength,
+  merge,
+  mustSplit,
   newBranch,
   newLeaf,
   type Page,
   type RowValue,
-  valueAt,
-} from './page.ts';
-import { PageCache } from './page-cache.ts';
-import {
-  defaultPageBytes,
-  fitTogether,
-  insertChild,
-  insertRow,
-  isSparse,
-  merge,
-  mustSplit,
   removeChild,
   removeRow,
   replaceValue,
   split,
-} from './page-edits.ts';
+  valueAt,
+} from './page.ts';
+import { PageCache } from './page-cache.ts';
 import { readPage } from './stored-pages.ts';
 
 type Row = [key: string, value: RowValue];
@@ -45,11 +43,11 @@ export interface RowTreeOptions {
   readonly cacheBytes?: number;
   /** The bytes of changed pages that `spill` leaves in memory at most. */
   readonly changedBytes?: number;
-  /** Only for tests: it changes the root hash. */
+  /** The size of a page. Only tests set it, because it changes the root hash. */
   readonly pageBytes?: number;
 }
 
-/** The first two must not use the tree: it is in the middle of a change. */
+/** `onReplaced` and `onWriting` must not use the tree: it is in the middle of a change. */
 export interface TreeObserver {
   /** The live tree no longer has this stored page. */
   onReplaced(hash: Hash): void;
@@ -66,14 +64,14 @@ const pageOverhead = 2048;
 /** Values are not copied: neither those that go in nor those that come out may be modified. They stay valid. */
 export class RowTree {
   readonly store: ChunkStore;
-  /** Set by the collector. */
+  /** The page collector sets this, to learn which pages are written and replaced. */
   observer: TreeObserver | undefined;
   readonly #cache: PageCache;
   readonly #pageBytes: number;
   readonly #maxChangedBytes: number;
   #root: Child | undefined;
   #changes = 0;
-  /** An estimate, which `spill` corrects. */
+  /** An estimate of the size of all changed pages, which `spill` corrects. */
   #changedBytes = 0;
   /** The way to the leaf that `#find` returned: each branch, and the index of the child taken. */
   readonly #path: Branch[] = [];

@@ -13,18 +13,18 @@ import {
   waitingSince,
 } from '../../../src/protocols/pbft/pending.ts';
 import {
-  createSessionTable,
+  type ClientTable,
+  createClientTable,
   executeOnce,
   requestStatus,
-  type SessionTable,
 } from '../../../src/protocols/pbft/sessions.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 
 const limits = { ...defaultParameters, maxBatchRequests: 6, sessionWindow: 4 };
 const room = { maxPending: 20, maxPendingBytes: 10_000 };
 
-function tableWithSessions(...clients: number[]): SessionTable {
-  const table = createSessionTable();
+function tableWithSessions(...clients: number[]): ClientTable {
+  const table = createClientTable();
   clients.forEach((client, index) => {
     const session = { id: index + 1, incarnation: 5, acknowledged: 0, replies: new Map(), replyBytes: 0, used: 0 };
     table.sessions.set(nodeNumber(client), session);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { decodeOutcome } from '../../../src/protocols/pbft/encoding.ts';
 import type { CatchUp } from '../../../src/protocols/pbft/messages.ts';
-import { decodeOutcome } from '../../../src/protocols/pbft/outcome.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { Table } from './table.ts';
 

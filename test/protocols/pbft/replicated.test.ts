@@ -4,9 +4,9 @@ import {
   type CommandContext,
   FatalApplicationError,
 } from '../../../src/protocols/pbft/application.ts';
+import { type CommandResult, decodeOutcome, type Outcome } from '../../../src/protocols/pbft/encoding.ts';
 import { defaultParameters, foundingGroup } from '../../../src/protocols/pbft/group.ts';
 import type { Batch, Operation, Request } from '../../../src/protocols/pbft/messages.ts';
-import { type CommandResult, decodeOutcome, type Outcome } from '../../../src/protocols/pbft/outcome.ts';
 import { createReplicated, executeBatch, type Replicated } from '../../../src/protocols/pbft/replicated.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 

@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../../src/base/encoding/byte-fields.ts';
+import { decodeOutcome, encodeOutcome, type Outcome } from '../../../src/protocols/pbft/encoding.ts';
 import { defaultParameters } from '../../../src/protocols/pbft/group.ts';
 import type { Operation, Request } from '../../../src/protocols/pbft/messages.ts';
-import { decodeOutcome, encodeOutcome, type Outcome } from '../../../src/protocols/pbft/outcome.ts';
 import {
-  createSessionTable,
+  type ClientTable,
+  createClientTable,
   executeOnce,
   expireReplies,
   keepRepliesMs,
   readSessions,
-  type SessionTable,
   writeSessions,
 } from '../../../src/protocols/pbft/sessions.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
@@ -33,7 +33,7 @@ function request(client: number, session: number, number: number, acknowledged =
 }
 
 class Clerk {
-  readonly table: SessionTable = createSessionTable();
+  readonly table: ClientTable = createClientTable();
   readonly ran: string[] = [];
   time: number | undefined;
 

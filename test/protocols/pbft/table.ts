@@ -16,8 +16,8 @@ import {
   type ReplicaSetup,
   type ReplicaState,
 } from '../../../src/protocols/pbft/state.ts';
+import { clockSeq } from '../../../src/protocols/pbft/timekeeping.ts';
 import type { Accepted } from '../../../src/protocols/pbft/validate.ts';
-import { clockSeq } from '../../../src/protocols/pbft/wall-clocks.ts';
 import { validate } from '../../simulation/pbft/judge.ts';
 import { Keys, nodeNumber } from '../../simulation/pbft/keys.ts';
 import { Ledger } from '../../simulation/pbft/ledger.ts';

@@ -1,5 +1,5 @@
 /** The refusals of task queues, and their wording. */
-import { defineRefusals } from '../../../protocols/store/client/refusals.ts';
+import { defineRefusals } from '../../../protocols/store/client/answers.ts';
 
 export const { refused, tooMany } = defineRefusals({
   limits: {

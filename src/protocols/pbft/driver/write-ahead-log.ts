@@ -3,7 +3,7 @@
  *
  * Group commit (DeWitt et al., SIGMOD '84): one batch is written at a time, and everything appended meanwhile forms the
  * next. A lone record does not wait: its write starts in the microtask after `append`, so that the records of one
- * turn share a write. While the disk is quick (disk-pace.ts), a small batch is written by this thread instead, once the
+ * turn share a write. While the disk is quick (`DiskPace`), a small batch is written by this thread instead, once the
  * event loop has read its sockets and sent what was ready.
  *
  * Compaction starts on request, or when the file has grown and a checkpoint has made most of it obsolete. The records that
@@ -16,16 +16,26 @@
  * sync, the kernel marks pages as clean that are not on disk (Rebello et al., USENIX ATC '20). For the same reason a
  * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
+
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { isOneOf } from '../../../base/catching.ts';
 import type { QuorateError } from '../../../base/errors.ts';
-import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
+import { type LogFile, type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
-import { DiskPace, maxBlockingBytes } from './disk-pace.ts';
 import { damagedLog, outOfDescriptors, unwritableLog } from './log-errors.ts';
-import { frameBytes, maxRecordBytes, readLog } from './log-frames.ts';
-import { LogWriter } from './log-writer.ts';
+import {
+  type Entry,
+  encodeHeader,
+  frameBytes,
+  frameParts,
+  granuleBytes,
+  headerBytes,
+  maxRecordBytes,
+  readLog,
+  whiten,
+} from './log-frames.ts';
 
 export interface LogListener {
   /** Called when everything up to this position is on disk. Positions increase, and may skip numbers. */
@@ -400,4 +410,145 @@ export function createMemoryLog(): WriteAheadLog {
       closed = true;
     },
   };
+}
+
+/** The size of the write buffer; larger records are written in pieces. A multiple of the granule. */
+const chunkBytes = 1 << 20;
+
+/** Writes one log file sequentially. Calls must not overlap. */
+export class LogWriter {
+  readonly #file: LogFile;
+  readonly #cipher: LogFiles['cipher'];
+  readonly #groupId: Uint8Array;
+  readonly #pad: Uint8Array = randomBytes(granuleBytes);
+  readonly #chunk: Uint8Array = Buffer.allocUnsafeSlow(chunkBytes);
+  #ordinal = 0;
+  #end = headerBytes;
+  #sealedAt = headerBytes;
+  #reservedEnd = 0;
+  #closed: Promise<void> | undefined;
+
+  private constructor(file: LogFile, groupId: Uint8Array, cipher: LogFiles['cipher']) {
+    this.#cipher = cipher;
+    this.#file = file;
+    this.#groupId = groupId;
+  }
+
+  /** Creates a file. It cannot be read as a log until `seal` is called. */
+  static async create(files: LogFiles, name: string, groupId: Uint8Array): Promise<LogWriter> {
+    return new LogWriter(await files.create(name), groupId, files.cipher);
+  }
+
+  /** The size of the file on disk. */
+  get bytes(): number {
+    return Math.max(this.#end, this.#reservedEnd);
+  }
+
+  /** The bytes written since `seal`. */
+  get grownBytes(): number {
+    return this.#end - this.#sealedAt;
+  }
+
+  get canBlock(): boolean {
+    return this.#file.writeNow !== undefined;
+  }
+
+  /** Appends the entries, and resolves when all are on disk. If `blocks`, this thread writes them. */
+  async append(entries: readonly Entry[], blocks = false): Promise<void> {
+    const settled = this.#ordinal;
+    let filled = 0;
+    let offset = this.#end;
+    for (const entry of entries) {
+      for (const part of frameParts(entry, { ordinal: this.#ordinal, settled }, this.#pad, this.#cipher)) {
+        for (let at = 0; at < part.length; ) {
+          const piece = part.subarray(at, at + chunkBytes - filled);
+          this.#chunk.set(piece, filled);
+          at += piece.length;
+          filled += piece.length;
+          if (filled < chunkBytes) continue;
+          await this.#flush(filled, offset, blocks);
+          offset += filled;
+          filled = 0;
+        }
+      }
+      this.#ordinal++;
+      this.#end = offset + filled;
+    }
+    if (filled > 0) await this.#flush(filled, offset, blocks);
+  }
+
+  #flush(length: number, offset: number, blocks: boolean): Promise<void> {
+    const bytes = this.#chunk.subarray(0, length);
+    whiten(bytes, this.#pad);
+    return this.#write(bytes, offset, blocks);
+  }
+
+  async #write(bytes: Uint8Array, offset: number, blocks = false): Promise<void> {
+    const writeNow = blocks ? this.#file.writeNow : undefined;
+    for (let at = 0; at < bytes.length; ) {
+      const rest = bytes.subarray(at);
+      const written = writeNow?.(rest, offset + at) ?? (await this.#file.write(rest, offset + at));
+      if (written <= 0) throw new Error('the system wrote nothing and gave no reason');
+      at += written;
+    }
+  }
+
+  /** Writes zeros after the end, so that syncing later frames need not change the file's length or blocks. */
+  async reserve(bytes: number): Promise<void> {
+    const zeros = new Uint8Array(Math.min(bytes, chunkBytes));
+    const end = this.#end + bytes;
+    for (let at = this.#end; at < end; at += zeros.length) {
+      await this.#write(zeros.subarray(0, Math.min(zeros.length, end - at)), at);
+    }
+    this.#reservedEnd = end;
+  }
+
+  /** Writes the header, which makes the file readable. Everything appended so far counts as acknowledged. */
+  async seal(): Promise<void> {
+    await this.#write(
+      encodeHeader({
+        groupId: this.#groupId,
+        pad: this.#pad,
+        carried: this.#ordinal,
+        length: this.bytes,
+        isEncrypted: !!this.#cipher,
+      }),
+      0,
+    );
+    this.#sealedAt = this.#end;
+  }
+
+  /** Idempotent. */
+  close(): Promise<void> {
+    this.#closed ??= this.#file.close();
+    return this.#closed;
+  }
+}
+
+const quickMs = 1;
+/** A slow disk is noticed after it has held the loop for this long, or after one write if that takes longer. */
+const maxCreditMs = 16;
+/** A larger batch is worth the trip, and the loop has other work meanwhile. */
+export const maxBlockingBytes = 16 << 10;
+
+/**
+ * Decides whether a write of the log may block the event loop.
+ *
+ * On a quick disk, the trip to the thread pool and back costs more than the write. On a slow one, a blocking write
+ * would hold up the application. So each write earns credit if it was quick, and spends it if it was slow, and writes
+ * block only while there is credit. In the long run, they hold the loop for at most `quickMs` each.
+ */
+export class DiskPace {
+  #creditMs = -maxCreditMs;
+
+  get mayBlock(): boolean {
+    return this.#creditMs > 0;
+  }
+
+  /** Records a write of at most `maxBlockingBytes`. */
+  note(tookMs: number, hasBlocked: boolean): void {
+    // The time of a write in the pool includes the wait for a busy loop, so it adds no debt beyond the initial one.
+    const least = hasBlocked ? Number.NEGATIVE_INFINITY : Math.min(this.#creditMs, -maxCreditMs);
+    this.#creditMs = Math.min(Math.max(this.#creditMs + quickMs - tookMs, least), maxCreditMs);
+  }
 }

@@ -7,7 +7,7 @@ import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { ObjectStore } from '../../../storage/objects/object-store.ts';
 import type { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
-import type { MachineValues } from '../machine/value-counts.ts';
+import type { MachineValues } from '../machine/row-store.ts';
 import type { ValueArchive } from '../values/value-archive.ts';
 import type { Supply } from '../values/value-replicator.ts';
 import type { ArchiveRole } from './role.ts';

@@ -5,7 +5,7 @@
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { NamedValue } from '../../replication/feed-journal.ts';
 import { maxValueBytes } from '../machine/limits.ts';
-import type { MachineValues } from '../machine/value-counts.ts';
+import type { MachineValues } from '../machine/row-store.ts';
 import { blocksFrom, inParallel, ofChunk, type ReadBlock, type UploadRound } from './blocks.ts';
 
 /** A value that nobody supplies must not hold up the log. The next entry asks again. */

@@ -4,7 +4,7 @@ import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { byteSize } from '../../../base/reporting/byte-size.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Answer } from '../machine/context.ts';
+import type { Answer, Details } from '../machine/context.ts';
 import { limitIn, reasonIn, type Wording } from '../machine/refusals.ts';
 
 /** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
@@ -30,7 +30,7 @@ export function unwrap(answer: Answer, messages: ErrorMessages = {}, wording: Wo
   throw refusalError(answer, messages, wording);
 }
 
-export function refusalError(refusal: Refusal, messages: ErrorMessages, wording: Wording): QuorateError {
+function refusalError(refusal: Refusal, messages: ErrorMessages, wording: Wording): QuorateError {
   const { code, data } = refusal;
   if (code === 'LIMIT_EXCEEDED' && data['what'] === 'storage') return new QuorateError(code, noRoom(data), data);
   return new QuorateError(code, messages[code]?.(data) ?? defaultMessage(refusal, wording), data);
@@ -82,3 +82,37 @@ export const otherVersion = (): QuorateError =>
     'WRONG_VERSION',
     'This version cannot read the answer of the validators. Run the same version on all nodes.',
   );
+
+export interface Refusals<Limit extends string, Reason extends string> {
+  /** For the reducer: returns a refusal. */
+  refused(code: ErrorCode, data?: Details<Reason, Limit>): Answer;
+  /** For the reducer: returns a `LIMIT_EXCEEDED` refusal. */
+  tooMany(what: Limit, limit: number, about?: Details<Reason, Limit>): Answer;
+  /** For handles: returns the value of an answer, or throws its refusal as an error. */
+  accepted(answer: Answer, messages?: ErrorMessages): Value;
+  refusalError(refusal: Refusal, messages: ErrorMessages): QuorateError;
+  reasonIn(data: ErrorData): string;
+}
+
+/** The reasons that a `refused` function takes. */
+export type ReasonOf<Refused extends (code: ErrorCode, data: never) => Answer> = NonNullable<
+  NonNullable<Parameters<Refused>[1]>['reason']
+>;
+
+/**
+ * Declares the refusals of one primitive. Its reducer can then use only these codes and the common ones. `handled`
+ * lists the reasons that need no text here, because the handles act on them or word them in their own messages.
+ */
+export function defineRefusals<
+  Limit extends string = never,
+  Reason extends string = never,
+  Handled extends string = never,
+>(wording: Wording<Limit, Reason> & { readonly handled?: readonly Handled[] }): Refusals<Limit, Reason | Handled> {
+  return {
+    refused: (code, data = {}) => ({ ok: false, code, data }),
+    tooMany: (what, limit, about) => ({ ok: false, code: 'LIMIT_EXCEEDED', data: { ...about, what, limit } }),
+    accepted: (answer, messages) => unwrap(answer, messages, wording),
+    refusalError: (refusal, messages) => refusalError(refusal, messages, wording),
+    reasonIn: (data) => reasonIn(data, wording),
+  };
+}

@@ -1,23 +1,28 @@
-/** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
+/**
+ * The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events.
+ *
+ * A client speaks no format before `clientFormat`, so calls wait until the group has reached it. A group does so just
+ * after it is founded, or restarted with the data of an earlier release. Formats never go back, so one read is enough.
+ */
 
 import type * as v from 'valibot';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
-import { Backoff } from '../../../base/runtime/backoff.ts';
+import { Backoff, backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
+import { clientFormat, newestFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
-import { FormatGate, type FormatGateParts } from './format-gate.ts';
 import type { TopicListener } from './keyed-waits.ts';
 import type { Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
-
 import { type Follow, type Following, type Wait, type Watch, Watcher } from './watcher.ts';
 
 export type { Following, RetryOptions, Sent };
@@ -38,8 +43,12 @@ export const isExpected = (error: unknown): boolean => isRetryable(error) || isQ
 
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
+/** Calls whose timeouts end within the same span of this length share one read of the format. */
+const shareMs = 50;
+const firstFormatPauseMs = 5;
+const longestFormatPauseMs = 500;
 
-export interface ClientParts extends Pick<FormatGateParts, 'group' | 'requireWritable'> {
+export interface ClientParts {
   readonly ordering: Ordering;
   readonly clock: Clock;
   readonly rng: Rng;
@@ -47,15 +56,27 @@ export interface ClientParts extends Pick<FormatGateParts, 'group' | 'requireWri
   readonly timeoutMs: number;
   /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
   readonly checkReach?: (() => void) | undefined;
+  /**
+   * Returns an object that stands for the group which calls reach now, or undefined while they would wait for one.
+   * Without it, the state is that of this process, and no call waits.
+   */
+  readonly group?: (() => object | undefined) | undefined;
+  /** Rejects if the group takes no command, whatever its format. */
+  readonly requireWritable?: ((options?: OrderingOptions) => Promise<void>) | undefined;
 }
 
 export class CommandClient {
   readonly #parts: ClientParts;
-  readonly #gate: FormatGate;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
   readonly #watcher: Watcher;
   readonly #latencyListeners = new Set<(ms: number) => void>();
+  /** The newest format that each group is known to have reached. */
+  readonly #formats = new WeakMap<object, number>();
+  /** The reads of the format that are in progress, by the span in which they time out. */
+  readonly #formatReads = new Map<number, Promise<void>>();
+  /** The calls that wait for `clientFormat`, oldest first. */
+  readonly #heldCalls = new Set<() => void>();
   #hasStopped = false;
 
   constructor(parts: ClientParts) {
@@ -67,7 +88,6 @@ export class CommandClient {
       isExpected,
       subscribe: (topic, listener) => this.subscribe(topic, listener),
     });
-    this.#gate = new FormatGate({ ...parts, ask: (query, options) => this.#ask(query, options) });
   }
 
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
@@ -113,10 +133,10 @@ export class CommandClient {
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
     const { ordering } = this.#parts;
-    const within = this.#gate.holds(command) ? await this.#gate.wait('command', options) : options;
+    const within = this.#mustWait(command) ? await this.#waitForFormat('command', options) : options;
     let answer = decodeAnswer(await ordering.submit(bytes, within));
-    if (this.#gate.mayBeTooNew(answer)) {
-      await this.#gate.requireNewest(command, within);
+    if (this.#mayBeTooNew(answer)) {
+      await this.#requireNewest(command, within);
       answer = decodeAnswer(await ordering.submit(bytes, within));
     }
     const ms = this.#parts.clock.now() - began;
@@ -167,16 +187,20 @@ export class CommandClient {
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.timeoutOf(options?.timeoutMs);
-    const within = this.#gate.holds(query) ? await this.#gate.wait('query', options) : options;
+    const within = this.#mustWait(query) ? await this.#waitForFormat('query', options) : options;
     const answer = await this.#ask(query, within);
-    if (!this.#gate.mayBeTooNew(answer)) return answer;
-    await this.#gate.requireNewest(query, within);
+    if (!this.#mayBeTooNew(answer)) return answer;
+    await this.#requireNewest(query, within);
     return this.#ask(query, within);
   }
 
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
-  hasFormat(format: number, options?: OrderingOptions): Promise<boolean> {
-    return this.#gate.hasFormat(format, options);
+  async hasFormat(format: number, options: ReadOptions = {}): Promise<boolean> {
+    if (this.#knownFormat >= format) return true;
+    const { ok } = await this.#ask({ kind: 'storage.ready', format }, options);
+    const group = this.#group;
+    if (ok && group !== undefined) this.#formats.set(group, Math.max(this.#knownFormat, format));
+    return ok;
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
@@ -257,9 +281,95 @@ export class CommandClient {
   watch<T>(watch: Watch<T>): AsyncGenerator<T, void> {
     return this.#watcher.watch(watch);
   }
+
+  /** Returns true if this request must wait until the group has reached `clientFormat`. */
+  #mustWait(request: Sent): boolean {
+    return this.#parts.group !== undefined && this.#knownFormat < clientFormat && !suitsAnyFormat(request);
+  }
+
+  /** Waits for `clientFormat`, and returns the options with the remaining timeout. Calls resume in their order. */
+  async #waitForFormat<Options extends OrderingOptions>(
+    sort: 'command' | 'query',
+    options?: Options,
+  ): Promise<Options & OrderingOptions> {
+    const { clock } = this.#parts;
+    options?.signal?.throwIfAborted();
+    const until = clock.now() + (options?.timeoutMs ?? this.#parts.timeoutMs);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.#heldCalls.add(resolve);
+    // A group that gives way may have no validator left to answer the read, whose timeout would hide the reason.
+    if (sort === 'command') this.#parts.requireWritable?.(options).catch(reject);
+    this.#sharedFormatRead(until).catch(reject);
+    try {
+      await untilAborted(promise, options?.signal);
+    } finally {
+      this.#heldCalls.delete(resolve);
+    }
+    return { ...(options as Options), timeoutMs: Math.max(1, until - clock.now()) };
+  }
+
+  /** Returns true if the request may have been refused only because the group's format is too old for it. */
+  #mayBeTooNew(answer: Answer): boolean {
+    return !answer.ok && answer.data['reason'] === 'malformed' && this.#knownFormat < newestFormat;
+  }
+
+  /** Throws `WRONG_VERSION` unless the group has the newest format by now. */
+  async #requireNewest({ kind }: Sent, options?: OrderingOptions): Promise<void> {
+    if (await this.hasFormat(newestFormat, options)) return;
+    throw new QuorateError(
+      'WRONG_VERSION',
+      `The validators cannot do this yet (${kind}): what is new in this release needs every validator to run it. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
+      { kind, reason: 'not-upgraded' },
+    );
+  }
+
+  get #group(): object | undefined {
+    return this.#parts.group === undefined ? this : this.#parts.group();
+  }
+
+  get #knownFormat(): number {
+    const group = this.#group;
+    return (group && this.#formats.get(group)) ?? 0;
+  }
+
+  #sharedFormatRead(until: number): Promise<void> {
+    const key = Math.floor(until / shareMs);
+    const read = this.#formatReads.get(key) ?? this.#readFormat(until).finally(() => this.#formatReads.delete(key));
+    this.#formatReads.set(key, read);
+    return read;
+  }
+
+  /** Polls the format. The first read is local and needs no quorum, so it fails only where every call would. */
+  async #readFormat(until: number): Promise<void> {
+    const { clock } = this.#parts;
+    const leftMs = (): number => Math.max(1, Math.round(until - clock.now()));
+    let consistency: ReadOptions['consistency'] = 'local';
+    for (let retries = 0; !(await this.hasFormat(clientFormat, { consistency, timeoutMs: leftMs() })); retries++) {
+      const pauseMs = backoffDelay(retries, firstFormatPauseMs, longestFormatPauseMs);
+      if (this.#heldCalls.size === 0) return;
+      if (leftMs() <= 2 * pauseMs) throw notConverted();
+      await pause(clock, pauseMs);
+      consistency = 'linearizable';
+    }
+    for (const resolve of this.#heldCalls) resolve();
+  }
 }
 
 function decodeAnswer(bytes: Uint8Array): Answer {
   const decoded = decodePayload(bytes);
   return answerIn(decoded.ok ? decoded.value : undefined);
 }
+
+/** Returns true for the requests that move a group to a later format. Every format answers them alike. */
+const suitsAnyFormat = ({ kind }: Sent): boolean => kind === 'tick' || kind === 'lost' || kind.startsWith('machines.');
+
+/** This error has the code of any other lack of validators, so background work goes on trying. */
+const notConverted = (): QuorateError =>
+  new QuorateError(
+    'NO_QUORUM',
+    "The validators have not converted their state to the format of this release yet: each must run it once. Nothing was changed. Upgrade and start the remaining validators, or remove those that are gone; 'quorate doctor' names them.",
+    { reason: 'not-converted' },
+  );
+
+export const isNotConverted = (error: unknown): boolean =>
+  isQuorateError(error) && error.data['reason'] === 'not-converted';

@@ -8,11 +8,11 @@ import type { ValueCarrier } from '../values/carrier.ts';
 
 /** How a command with large values is sent. */
 export interface SubmitOptions extends OrderingOptions {
-  /** How far its large values may fill the quota (see `QuotaClass`). Default `new`. */
+  /** How far the command's large values may fill the quota (see `QuotaClass`). Default `new`. */
   readonly need?: 'new' | 'open' | undefined;
   /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
   readonly lane?: string | undefined;
-  /** Its small values are uploaded too, if together they would not fit into the command. */
+  /** If true, small values are uploaded too, if together they would not fit into the command. */
   readonly hasManyValues?: boolean;
 }
 

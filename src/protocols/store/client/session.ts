@@ -8,32 +8,108 @@
 
 import * as v from 'valibot';
 import { encodePayload } from '../../../base/encoding/payload.ts';
-import { isQuorateError } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { duration } from '../../../base/reporting/duration.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import type { Clock, Rng } from '../../../base/runtime/clock.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes } from '../machine/limits.ts';
 import { maxChanges, maxEnded } from '../machine/sessions.ts';
 import type { OrderingOptions } from '../options.ts';
 import { answerIn, parseReply, unwrap } from './answers.ts';
 import { type CommandClient, isRetryable } from './client.ts';
-import { type Lease, type LossReason, leaseFromNow, leftOf, lossReasonOf } from './lease.ts';
 import type { Sent } from './ordering.ts';
+
+/**
+ * A lease, as its holder counts it. It expires here before the validators can grant the resource to another node.
+ *
+ * The holder counts from before it sent the renewal, and stops a tenth early, because agreed time can run that much
+ * faster (`pbft/agreed-time.ts`). The monotonic clock stops while the machine is suspended, and the wall clock can be
+ * set. So the lease ends as soon as either clock shows it expired. Fencing tokens protect against a malicious primary.
+ */
+export interface Lease {
+  /** `beganAt` and `endsAt` are on the monotonic clock. */
+  readonly beganAt: number;
+  readonly endsAt: number;
+  readonly wallEndsAt: number;
+}
+
+const marginShare = 0.1;
+
+export function leaseFromNow(clock: Clock, leaseMs: number): Lease {
+  const usableMs = leaseMs * (1 - marginShare);
+  const beganAt = clock.now();
+  return { beganAt, endsAt: beganAt + usableMs, wallEndsAt: clock.wallNow() + usableMs };
+}
+
+/** Returns an equally long lease that began `agreedMs` later in agreed time, and not after now. */
+export function leaseAfter({ beganAt, endsAt, wallEndsAt }: Lease, agreedMs: number, clock: Clock): Lease {
+  const ms = Math.min(agreedMs * (1 - marginShare), clock.now() - beganAt);
+  return { beganAt: beganAt + ms, endsAt: endsAt + ms, wallEndsAt: wallEndsAt + ms };
+}
+
+export const isOver = (lease: Lease, clock: Clock): boolean => leftOf(lease, clock) <= 0;
+
+export function leftOf(lease: Lease, clock: Clock): number {
+  return Math.min(lease.endsAt - clock.now(), lease.wallEndsAt - clock.wallNow());
+}
+
+export type LossReason = 'released' | 'lease-ended' | 'expired' | 'withdrawn' | 'waiting' | 'unknown' | 'stopped';
+
+const lossTexts: Readonly<Record<LossReason, string>> = {
+  released: 'it was released',
+  'lease-ended': 'its lease ended before it could be renewed, perhaps because this process was paused',
+  expired: 'its lease ran out in agreed time',
+  withdrawn: 'it was withdrawn',
+  waiting: 'it has since been granted again',
+  unknown: 'the validators no longer have a record of it',
+  stopped: 'the mesh has stopped, so that it cannot be renewed',
+};
+
+export const lossReasonOf = (reason: unknown): LossReason =>
+  typeof reason === 'string' && Object.hasOwn(lossTexts, reason) ? (reason as LossReason) : 'unknown';
+
+export function grantLost(name: string, token: number, reason: LossReason): QuorateError {
+  return new QuorateError(
+    'GRANT_LOST',
+    `'${name}' (token ${token}) is not held any more: ${lossTexts[reason]}. Stop what it protected, and acquire it again.`,
+    { name, token, reason },
+  );
+}
+
+/** Starts work under a lease. Calls `onBlocked` if it blocks the event loop, and so renewals, for half the lease. */
+export function underLease<T>(
+  work: () => T,
+  what: string,
+  leaseMs: number,
+  { clock }: { readonly clock: Clock },
+  onBlocked: (error: QuorateError) => void,
+): T {
+  const begunAt = clock.now();
+  const working = work();
+  const afterMs = clock.now() - begunAt;
+  if (afterMs >= leaseMs / 2) {
+    const text = `${what} blocked the event loop of its process for ${duration(afterMs)}. Other nodes may consider it dead, and repeat its work. Use a worker thread, or functions that do not block ('exec', not 'execSync').`;
+    onBlocked(new QuorateError('TIMED_OUT', text, { afterMs }));
+  }
+  return working;
+}
 
 /** Something that this process holds at the validators, and keeps while it is alive. */
 export interface Holding {
-  /** For reports of errors. */
+  /** Names the holding in reports of errors. */
   readonly what: string;
   readonly leaseMs: number;
-  /** Counted from before the command that acquired it was sent. */
+  /** The first lease, counted from before the acquiring command was sent. */
   readonly lease: Lease;
   /** How much earlier than usual the lease ends here. Default 0. */
   readonly marginMs?: number;
-  /** True if its reducer has `leases`: its renewal is then sent only once. Otherwise each round carries it. */
+  /** True if the holding's reducer has `leases`. The renewal is then sent once, instead of in every round. */
   readonly attaches?: boolean;
-  /** True if another is likely to follow it at once. The session then keeps its timer for that one. */
+  /** True if another holding is likely to follow at once. The empty session then keeps its timer. */
   readonly isOneOfSeries?: boolean;
-  /** Returns the command that renews it alone. It may end the holding instead. */
+  /** Returns the command that renews this holding alone, or ends the holding and returns undefined. */
   renewal(): Sent | undefined;
   /** Reads the answer to `renewal`, and returns why the holding is lost, if it is. Default: if it is a refusal. */
   onAnswer?(answer: Answer): LossReason | undefined;
@@ -54,20 +130,15 @@ export interface KeptLease {
  */
 export const longLease = { leaseMs: 30_000, marginMs: 5_000 } as const;
 
-interface SessionParts {
-  readonly client: CommandClient;
-  readonly clock: Clock;
-  readonly rng: Rng;
-  readonly onError: (error: unknown, where: string) => void;
-}
-
 /** The sessions of a process with one group: one for each lease length, while it holds something. */
 export class Sessions {
-  readonly #parts: SessionParts;
+  readonly #client: CommandClient;
+  readonly #runtime: Runtime;
   readonly #open = new Map<number, Session>();
 
-  constructor(parts: SessionParts) {
-    this.#parts = parts;
+  constructor({ client, ...runtime }: Runtime & { readonly client: CommandClient }) {
+    this.#client = client;
+    this.#runtime = runtime;
   }
 
   /** Renews the holding until it is ended or lost. */
@@ -76,13 +147,13 @@ export class Sessions {
     const key = leaseMs + marginMs / leaseMs;
     let session = this.#open.get(key);
     if (session === undefined) {
-      session = new Session(this.#parts, holding, () => this.#open.delete(key));
+      session = new Session(this.#client, this.#runtime, holding, () => this.#open.delete(key));
       this.#open.set(key, session);
     }
     return session.add(holding);
   }
 
-  /** Call it when a series of holdings has ended, so that no timer is left. */
+  /** Closes the empty sessions. Call it after a series of holdings, so that no timer is left. */
   closeIdle(): void {
     for (const session of this.#open.values()) session.closeIfEmpty();
   }
@@ -92,7 +163,7 @@ class Member implements KeptLease {
   readonly holding: Holding;
   readonly handle: number;
   lease: Lease;
-  /** The number of the session that it is attached to, or 0. Undefined until that was first tried. */
+  /** The number of the session that the holding is attached to, or 0. It is undefined before the first attempt. */
   attachedTo: number | undefined;
   isOver = false;
   readonly #session: Session;
@@ -129,7 +200,10 @@ class Member implements KeptLease {
   }
 }
 
-type Renewal = readonly [Member, Sent];
+interface Renewal {
+  readonly member: Member;
+  readonly command: Sent;
+}
 
 interface Round extends OrderingOptions {
   readonly number: number;
@@ -137,9 +211,9 @@ interface Round extends OrderingOptions {
   readonly signal: AbortSignal;
 }
 
-/** Rounds per lease; twice as many while unanswered. So a round may take six tenths of the lease. */
+/** A lease has this many rounds, and twice as many while unanswered. So a round may take six tenths of the lease. */
 const rounds = 4;
-/** Nobody sees it. Without a reason, each abort would capture a stack. */
+/** All sessions share this abort reason, which no caller sees. Without one, each abort would capture a stack. */
 const ended = new Error('The session is not renewed any more.');
 
 const answers = v.array(v.unknown());
@@ -150,7 +224,8 @@ const reply = v.union([
 
 class Session {
   readonly clock: Clock;
-  readonly #parts: SessionParts;
+  readonly #client: CommandClient;
+  readonly #runtime: Runtime;
   readonly #leaseMs: number;
   readonly #usableMs: number;
   readonly #onClose: () => void;
@@ -158,22 +233,23 @@ class Session {
   /** The handles of ended members that may be attached. */
   readonly #detached = new Set<number>();
   readonly #alarm: Alarm;
-  /** Made by the first round. Most sessions end before that. */
+  /** The first round creates the id and the controller, because most sessions end before it. */
   #renewing: { readonly id: string; readonly over: AbortController } | undefined;
-  #seen: readonly [number: number, version: number] = [0, 0];
+  #seen = { number: 0, version: 0 };
   #isClosed = false;
   #lastHandle = 0;
   #lastRound = 0;
   #lastRoundAt = Number.NEGATIVE_INFINITY;
   #nextRoundAt = Number.POSITIVE_INFINITY;
 
-  constructor(parts: SessionParts, first: Holding, onClose: () => void) {
-    this.clock = parts.clock;
-    this.#parts = parts;
+  constructor(client: CommandClient, runtime: Runtime, first: Holding, onClose: () => void) {
+    this.clock = runtime.clock;
+    this.#client = client;
+    this.#runtime = runtime;
     this.#leaseMs = first.leaseMs;
     this.#usableMs = first.leaseMs - (first.marginMs ?? 0);
     this.#onClose = onClose;
-    this.#alarm = new Alarm(parts.clock, () => this.#wake());
+    this.#alarm = new Alarm(runtime.clock, () => this.#wake());
   }
 
   add(holding: Holding): Member {
@@ -222,7 +298,7 @@ class Session {
   }
 
   async #renew(): Promise<void> {
-    this.#renewing ??= { id: Buffer.from(this.#parts.rng.bytes(8)).toString('hex'), over: new AbortController() };
+    this.#renewing ??= { id: Buffer.from(this.#runtime.rng.bytes(8)).toString('hex'), over: new AbortController() };
     const { id, over } = this.#renewing;
     const lease = leaseFromNow(this.clock, this.#usableMs);
     const round = { number: ++this.#lastRound, lease, signal: over.signal, timeoutMs: lease.endsAt - lease.beganAt };
@@ -243,33 +319,33 @@ class Session {
       const isYoung = member.holding.attaches === true && now - member.lease.beganAt < this.#periodMs / 2;
       const isAttached = (member.attachedTo ?? 0) > 0;
       const command = isAttached || isYoung || member.isOver ? undefined : member.holding.renewal();
-      return command === undefined ? [] : [[member, command]];
+      return command === undefined ? [] : [{ member, command }];
     });
   }
 
   /** Returns true if more holdings have ended than the answer can name. */
   async #send(id: string, { attach, carry, detach }: Batch, round: Round): Promise<boolean> {
-    for (const [member] of attach) member.attachedTo ??= 0;
+    for (const { member } of attach) member.attachedTo ??= 0;
     const command = {
       kind: 'sessions.renew',
       id,
       round: round.number,
-      seen: this.#seen,
+      seen: [this.#seen.number, this.#seen.version],
       leaseMs: this.#leaseMs,
-      attach: attach.map(([{ handle }, renewal]) => [handle, renewal]),
-      carry: carry.map(([, renewal]) => renewal),
+      attach: attach.map(({ member, command }) => [member.handle, command]),
+      carry: carry.map(({ command }) => command),
       detach,
     };
-    const answer = await this.#parts.client.submit(command, round);
+    const answer = await this.#client.submit(command, round);
     const [answered, session, areAttached] = parseReply(reply, unwrap(answer));
     const [number, version = 0, endings = []] = session ?? [];
     for (const [handle, reason] of endings) this.#members.get(handle)?.lose(lossReasonOf(reason));
-    for (const [at, [member]] of [...attach, ...carry].entries()) {
+    for (const [at, { member }] of [...attach, ...carry].entries()) {
       const isRenewed = this.#read(member, answerIn(answered[at]), round);
       if (isRenewed && areAttached && at < attach.length) member.attachedTo = number;
     }
     if (number === undefined) return false;
-    if (number > 0 && (number !== this.#seen[0] || version > this.#seen[1])) this.#seen = [number, version];
+    if (number > 0 && (number !== this.#seen.number || version > this.#seen.version)) this.#seen = { number, version };
     if (number > 0) for (const handle of detach) this.#detached.delete(handle);
     for (const member of this.#members.values()) {
       if (!member.attachedTo) continue;
@@ -290,7 +366,7 @@ class Session {
       else member.extend(lease);
       return lost === undefined;
     } catch (error) {
-      this.#parts.onError(error, `renewing ${what}`);
+      this.#runtime.onError(error, `renewing ${what}`);
       return false;
     }
   }
@@ -298,7 +374,7 @@ class Session {
   #fail(error: unknown, { signal }: Round): undefined {
     if (signal.aborted || isRetryable(error)) return;
     if (isQuorateError(error, 'STOPPED')) for (const member of [...this.#members.values()]) member.lose('stopped');
-    else this.#parts.onError(error, 'renewing what this node holds');
+    else this.#runtime.onError(error, 'renewing what this node holds');
   }
 }
 
@@ -311,7 +387,7 @@ interface Batch {
   readonly detach: number[];
 }
 
-/** Leaves room for the handles and the other fields. */
+/** The renewals of one command leave room for the handles and the other fields. */
 const maxRenewalBytes = maxCommandBytes - 2_048;
 
 /** Divides a round into commands. There is at least one. */
@@ -320,11 +396,12 @@ function batchesOf(renewals: readonly Renewal[], detached: number[]): Batch[] {
   let [batch, bytes] = [next(), 0];
   const batches = [batch];
   for (const renewal of renewals) {
-    const [{ holding }, command] = renewal;
+    const { member, command } = renewal;
+    const { holding } = member;
     const size = encodePayload(command, maxCommandBytes).length;
     const isFull = holding.attaches
       ? batch.attach.length === maxChanges
-      : batch.carry.some(([, { kind }]) => kind === command.kind);
+      : batch.carry.some((other) => other.command.kind === command.kind);
     if (isFull || bytes + size > maxRenewalBytes) {
       [batch, bytes] = [next(), 0];
       batches.push(batch);

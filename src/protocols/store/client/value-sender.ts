@@ -47,9 +47,9 @@ export class ValueSender {
   readonly #parts: SenderParts;
   readonly #pacer: Pacer;
   readonly #transfers: Transfers;
-  /** For each lane with an upload, resolves when its last command has had its turn. */
+  /** Each lane with an upload has a promise, which resolves when a further command may be sent. */
   readonly #lanes = new Map<string, Promise<unknown>>();
-  /** The calls in progress, by value. They share one reservation. */
+  /** The calls in progress, by the value that they upload. Calls with the same value share one reservation. */
   readonly #users = new Map<string, Set<Sending>>();
 
   constructor(parts: SenderParts) {
@@ -115,7 +115,7 @@ export class ValueSender {
     return { before, pass: resolve };
   }
 
-  /** Returns the first refusal, if any. */
+  /** Reserves and uploads the values. Returns the first refusal, if any. */
   #storeAll(values: ReadonlySet<Uint8Array>, sending: Sending): Promise<Answer | undefined> {
     return new Promise((resolve, reject) => {
       const all = [...values].map(async (value) => {
@@ -155,7 +155,7 @@ export class ValueSender {
     const renewAfter = (ms: number): void => {
       if (clock.now() < reservedAt + ms) return;
       reservedAt = clock.now();
-      // If it fails and the reservation has ended, the upload stalls and reports that.
+      // If the renewal fails and the reservation has ended, the upload stalls and reports that.
       ignorePromise(this.#reserve(value.reference, sending, signal));
     };
     const uploading = ordering.values.upload(value, {
@@ -187,7 +187,7 @@ export class ValueSender {
   #join(value: ValueReference, sending: Sending): void {
     const users = this.#users.get(keyOf(value)) ?? new Set();
     this.#users.set(keyOf(value), users.add(sending));
-    // All but the first were marked when they joined.
+    // Every earlier call except the first was marked as shared when it joined.
     if (users.size > 1) for (const user of [sending, ...users.values().take(1)]) user.isShared = true;
   }
 

@@ -17,7 +17,7 @@ import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf, integer } from '../machine/shapes.ts';
 
 export interface PresentGroup {
-  /** Hexadecimal. */
+  /** The hexadecimal id of the group. */
   readonly group: string;
   readonly validators: readonly NodeId[];
   readonly f: number;

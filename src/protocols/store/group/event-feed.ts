@@ -7,9 +7,11 @@
  * A topic stays subscribed for a while after its last subscriber leaves. So a node that keeps returning to a barrier
  * need not subscribe and reread each time.
  */
+
 import { hash } from 'node:crypto';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import { type Group, isValidator, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
@@ -50,7 +52,7 @@ export class EventFeed {
   #group: Group;
   /** Retries unconfirmed subscriptions. */
   readonly #asking: Alarm;
-  #againMs = askAgainMs;
+  #retries = 0;
   /** Validators that recently reported a gap, and whether they have reported another since. */
   readonly #gaps = new Map<NodeId, { readonly timer: Timer; again: boolean }>();
 
@@ -123,16 +125,16 @@ export class EventFeed {
 
   #ask(validator: NodeId, topic: string): void {
     this.#send(validator, { type: 'subscribe', topic });
-    this.#againMs = askAgainMs;
+    this.#retries = 0;
     this.#asking.setBy(this.#clock.now() + askAgainMs);
   }
 
   #askAgain(): void {
-    this.#againMs = Math.min(2 * this.#againMs, longestAskMs);
+    const againMs = backoffDelay(++this.#retries, askAgainMs, longestAskMs);
     for (const [topic, state] of this.#topics) {
       for (const validator of this.#missing(state)) {
         this.#send(validator, { type: 'subscribe', topic });
-        this.#asking.setBy(this.#clock.now() + this.#againMs);
+        this.#asking.setBy(this.#clock.now() + againMs);
       }
     }
   }

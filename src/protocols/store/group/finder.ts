@@ -143,7 +143,7 @@ export class GroupFinder {
         // A node that has just started on this machine may have founded the group, and named this one its validator.
         if (this.#definition === undefined) void this.#recall();
       }),
-      // Its channel is closed, so ask it again when it reconnects.
+      // The peer's channel is closed, so ask it again when it reconnects.
       network.on('peer:disconnected', ({ peer }) => void this.#asked.delete(peer)),
     );
     const definition = own ?? this.#heard?.definition;

@@ -1,12 +1,13 @@
 /**
- * Orders commands through the validators of the mesh. Every node is their client (`session.ts`), and a validator also
- * runs a replica (`validator-lifecycle.ts`). Commands and queries wait until the group is found (`finder.ts`) or
+ * Orders commands through the validators of the mesh. Every node is their client (`group-client.ts`), and a validator
+ * also runs a replica (`validator-lifecycle.ts`). Commands and queries wait until the group is found (`finder.ts`) or
  * founded (`founding.ts`). When the node switches to another group (`switching.ts`), both are replaced.
  */
 
 import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { firstOf } from '../../../base/runtime/waiting.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
+import type { ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, Subscriber } from '../client/ordering.ts';
@@ -17,17 +18,24 @@ import { type GroupDefinition, idOf } from './definition.ts';
 import { GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
 import { FoundingDriver } from './founding-driver.ts';
-import { switched } from './group-errors.ts';
+import { GroupClient, type Health } from './group-client.ts';
+import { noValidators, switched, twoGroups } from './group-errors.ts';
 import { type GroupOrderingParts, groupTools, lifecycleParts } from './ordering-parts.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
-import { GroupSession, type Health } from './session.ts';
-import { SessionGate } from './session-gate.ts';
 import type { Preparation } from './state/preparation.ts';
 import { StateLinks } from './state/state-links.ts';
-import { Switching } from './switching.ts';
+import { absentAfterMs, Switching } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, ValidatorLifecycle } from './validator-lifecycle.ts';
+
+/** How long calls wait for this node to leave a group that has begun to give way, in milliseconds. */
+const switchMs = absentAfterMs + 2_000;
+
+/** The client for a call, and what is left of its time. */
+interface Call extends ClientRequestOptions {
+  readonly client: GroupClient;
+}
 
 interface Subscription {
   readonly topic: string;
@@ -45,15 +53,17 @@ export class GroupOrdering implements Ordering {
   readonly #finder: GroupFinder;
   readonly #founding: FoundingDriver | undefined;
   readonly #switching: Switching;
-  readonly #gate: SessionGate;
   readonly #subscriptions = new Set<Subscription>();
   readonly #stopping = new AbortController();
-  #session: GroupSession | undefined;
+  #client: GroupClient | undefined;
   #lifecycle: ValidatorLifecycle;
-  /** The hexadecimal id of the session's group. */
+  /** The hexadecimal id of the client's group. */
   #group: string | undefined;
   /** Resolves when the validators of former groups have closed their logs. */
   #logsClosed: Promise<unknown> = Promise.resolve();
+  /** When this node's group began to give way. */
+  #yieldedAt = 0;
+  #isWanted = false;
   #stopped: Promise<void> | undefined;
 
   constructor(parts: GroupOrderingParts) {
@@ -72,9 +82,9 @@ export class GroupOrdering implements Ordering {
       onFrame: (from, frame) => routeFrame(this.#recipients(), from, frame),
       onLink: (peer, isOpen) => {
         if (!isOpen) this.validator?.replica.suspect(peer);
-        this.#session?.client.onLink(peer, isOpen);
+        this.#client?.driver.onLink(peer, isOpen);
       },
-      onOpened: (peer) => this.#session?.events.resubscribe(peer),
+      onOpened: (peer) => this.#client?.events.resubscribe(peer),
       onGone: (peer) => this.#lifecycle.forget(peer),
     });
     this.#tools = groupTools(parts, {
@@ -108,15 +118,6 @@ export class GroupOrdering implements Ordering {
     this.#finder = this.#makeFinder();
     this.#lifecycle = this.#makeLifecycle();
     this.#switching = this.#makeSwitching();
-    this.#gate = new SessionGate({
-      clock,
-      finder: this.#finder,
-      switching: this.#switching,
-      stopping: this.#stopping.signal,
-      timeoutMs: parts.options.timeoutMs,
-      session: () => this.#session,
-      founding: () => this.founding,
-    });
     this.#founding =
       parts.founding &&
       new FoundingDriver({
@@ -162,20 +163,20 @@ export class GroupOrdering implements Ordering {
 
   /** Resolves when the validators are known. Rejects with `NO_VALIDATORS` on timeout, or the errors of any command. */
   async known(options: OrderingOptions = {}): Promise<void> {
-    await this.#gate.pass(options);
+    await this.#callWhenReady(options);
   }
 
   /** Rejects as `submit` would before it sends anything. */
   async requireWritable(options: OrderingOptions = {}): Promise<void> {
-    await this.#gate.pass(options);
-    this.#gate.requireWritable();
+    await this.#callWhenReady(options);
+    this.#assertWritable();
   }
 
   async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
-    const call = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
-    this.#gate.requireWritable();
+    const call = this.#callNow(options) ?? (await this.#callWhenReady(options));
+    this.#assertWritable();
     try {
-      return await call.session.client.submit(command, call);
+      return await call.client.driver.submit(command, call);
     } catch (error) {
       this.#noteSilence(error);
       throw this.#isCutShort(error) ? switched(error) : error;
@@ -183,13 +184,13 @@ export class GroupOrdering implements Ordering {
   }
 
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
-    const call = this.#gate.passNow(options) ?? (await this.#gate.pass(options));
-    const { session } = call;
+    const call = this.#callNow(options) ?? (await this.#callWhenReady(options));
+    const { client } = call;
     const local = options.consistency === 'local';
-    const own = local && this.validator?.servesIn(session.client.group) ? this.validator.query(query) : undefined;
+    const own = local && this.validator?.servesIn(client.driver.group) ? this.validator.query(query) : undefined;
     if (own !== undefined) return own;
     try {
-      return await session.query(query, !local, call);
+      return await client.query(query, !local, call);
     } catch (error) {
       this.#noteSilence(error);
       if (this.#isCutShort(error)) return this.query(query, options);
@@ -198,7 +199,7 @@ export class GroupOrdering implements Ordering {
   }
 
   subscribe(topic: string, subscriber: Subscriber): () => void {
-    const one: Subscription = { topic, subscriber, remove: this.#session?.events.subscribe(topic, subscriber) };
+    const one: Subscription = { topic, subscriber, remove: this.#client?.events.subscribe(topic, subscriber) };
     this.#subscriptions.add(one);
     return () => {
       if (this.#subscriptions.delete(one)) one.remove?.();
@@ -206,33 +207,33 @@ export class GroupOrdering implements Ordering {
   }
 
   async certify(query: Uint8Array, options: OrderingOptions = {}): Promise<Certificate> {
-    const { session, ...within } = await this.#gate.pass(options);
-    return session.certify(query, within);
+    const { client, ...within } = await this.#callWhenReady(options);
+    return client.certify(query, within);
   }
 
   /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   async reconfigure(validators: readonly NodeId[], f: number, options: OrderingOptions = {}): Promise<number> {
-    const { session, ...within } = await this.#gate.pass(options);
-    this.#gate.requireWritable();
-    return session.client.reconfigure(validators, f, within);
+    const { client, ...within } = await this.#callWhenReady(options);
+    this.#assertWritable();
+    return client.driver.reconfigure(validators, f, within);
   }
 
   async health(options: OrderingOptions = {}): Promise<ReadonlyMap<NodeId, Health | undefined>> {
-    const { session, ...within } = await this.#gate.pass(options);
-    return session.health(within);
+    const { client, ...within } = await this.#callWhenReady(options);
+    return client.health(within);
   }
 
   get definition(): GroupDefinition | undefined {
     return this.#finder.definition;
   }
 
-  /** The session that calls use now. Undefined while they would wait for a group. */
-  get currentSession(): object | undefined {
-    return this.#gate.current;
+  /** The client that calls use now. Undefined while they would wait for a group. */
+  get currentSession(): GroupClient | undefined {
+    return this.#isLeaving ? undefined : this.#client;
   }
 
   get group(): Group | undefined {
-    return this.#session?.client.group;
+    return this.#client?.driver.group;
   }
 
   /** Asks these nodes for the proof of later validators. */
@@ -242,7 +243,7 @@ export class GroupOrdering implements Ordering {
 
   /** Returns the validators of an epoch, if this node has a proof of it. */
   groupAt(epoch: number): Group | undefined {
-    return this.#session?.client.groupAt(epoch);
+    return this.#client?.driver.groupAt(epoch);
   }
 
   get validator(): Validator | undefined {
@@ -274,7 +275,7 @@ export class GroupOrdering implements Ordering {
 
   /** True once a caller has had to wait for the group to be found. */
   get isWanted(): boolean {
-    return this.#gate.isWanted;
+    return this.#isWanted;
   }
 
   get refused(): ReadonlyMap<string, number> {
@@ -286,11 +287,11 @@ export class GroupOrdering implements Ordering {
   }
 
   get pending(): number {
-    return this.#session?.client.pending ?? 0;
+    return this.#client?.driver.pending ?? 0;
   }
 
   get waitingMs(): number {
-    return this.#session?.client.waitingMs ?? 0;
+    return this.#client?.driver.waitingMs ?? 0;
   }
 
   /** The validators that are alive and announce that they validate for this group. */
@@ -298,7 +299,7 @@ export class GroupOrdering implements Ordering {
     return this.group?.validators.filter((id) => this.#finder.announcements.groupOf(id) === this.#group) ?? [];
   }
 
-  /** Idempotent. Resolves when the log is closed. */
+  /** Stops the client and the validator, and resolves when the log is closed. It is idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
@@ -309,12 +310,56 @@ export class GroupOrdering implements Ordering {
     const found = this.#finder.stop();
     this.#founding?.stop();
     this.#switching.stop();
-    this.#session?.stop();
+    this.#client?.stop();
     await Promise.all([this.#lifecycle.stop(), this.#logsClosed]);
     this.#traffic.stop();
     this.#state.stop();
     this.values.stop();
     await found;
+  }
+
+  /** Returns undefined while this node knows no group, or is about to leave it. Throws after an abort or a stop. */
+  #callNow({ signal, timeoutMs = this.#parts.options.timeoutMs }: OrderingOptions): Call | undefined {
+    signal?.throwIfAborted();
+    this.#stopping.signal.throwIfAborted();
+    const client = this.currentSession;
+    return client && { client, signal, timeoutMs: Math.max(1, timeoutMs) };
+  }
+
+  /** Waits for a group to call. Throws like `#callNow`, and `NO_VALIDATORS` on timeout. */
+  async #callWhenReady(options: OrderingOptions): Promise<Call> {
+    const call = this.#callNow(options);
+    if (call !== undefined) return call;
+    const { clock } = this.#parts;
+    const { signal, timeoutMs = this.#parts.options.timeoutMs } = options;
+    const until = clock.now() + timeoutMs;
+    if (this.#client === undefined) await this.#untilFound(timeoutMs, signal);
+    // A group that this node is about to leave must not answer: a blank one would say that nothing is there.
+    while (this.#isLeaving) {
+      const waitMs = Math.min(until, this.#yieldedAt + switchMs) - clock.now();
+      if (waitMs < 1) break;
+      await untilAborted(within(clock, waitMs, this.#switching.next), firstOf(this.#stopping.signal, signal));
+    }
+    return { client: this.#client as GroupClient, signal, timeoutMs: Math.max(1, until - clock.now()) };
+  }
+
+  /** Throws if this node's group gives way to another, and so takes no command. */
+  #assertWritable(): void {
+    const { announcements, definition, isNamed } = this.#finder;
+    if (announcements.splitBrain?.givesWay !== true || definition === undefined) return;
+    throw twoGroups(definition.name, announcements.splitBrain, isNamed);
+  }
+
+  get #isLeaving(): boolean {
+    return this.#finder.announcements.splitBrain?.givesWay === true && !this.#finder.isNamed;
+  }
+
+  async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    this.#isWanted = true;
+    this.#finder.askAll();
+    const why = (): QuorateError => noValidators(this.#finder.asked, timeoutMs, this.founding);
+    using late = new Deadline(this.#parts.clock, timeoutMs, why);
+    await untilAborted(this.#finder.whenFound, firstOf(late.signal, this.#stopping.signal, signal));
   }
 
   #makeFinder(): GroupFinder {
@@ -327,9 +372,9 @@ export class GroupOrdering implements Ordering {
       network,
       founders: options.founders,
       pinned: options.pinned,
-      succession: () => this.validator?.catchUp() ?? this.#session?.succession,
+      succession: () => this.validator?.catchUp() ?? this.#client?.succession,
       isValidator: (peer) => this.#isValidator(peer),
-      onSuccession: (from, succession) => this.#session?.client.receive(from, succession),
+      onSuccession: (from, succession) => this.#client?.driver.receive(from, succession),
       onFound: (definition, from) => {
         if (from.length > 0) {
           const message = `Learned the validators of this mesh from ${from.map(nameOf).join(', ')}.`;
@@ -338,7 +383,7 @@ export class GroupOrdering implements Ordering {
         this.#open(definition);
       },
       onSplitBrain: (splitBrain) => {
-        this.#gate.onSplitBrain();
+        this.#yieldedAt = this.#parts.clock.now();
         this.#switching.onSplitBrain();
         onEvent({ kind: 'splitBrain', splitBrain });
       },
@@ -354,7 +399,7 @@ export class GroupOrdering implements Ordering {
       announcements: this.#finder.announcements,
       submit: (command) => this.submit(command),
       reconfigure: (validators, f) => this.reconfigure(validators, f),
-      onSuccession: (succession) => this.#session?.client.receive(this.self, succession),
+      onSuccession: (succession) => this.#client?.driver.receive(this.self, succession),
     });
   }
 
@@ -373,7 +418,7 @@ export class GroupOrdering implements Ordering {
         return isRemoved ? undefined : this.#lifecycle.logState;
       },
       onSwitched: (former, definition, reason) => {
-        this.#session?.stop();
+        this.#client?.stop();
         this.#logsClosed = Promise.all([this.#logsClosed, this.#lifecycle.stop()]);
         this.#lifecycle = this.#makeLifecycle();
         this.#finder.announcements.withdraw();
@@ -396,7 +441,7 @@ export class GroupOrdering implements Ordering {
     const { defer, makeMachine, onEvent } = this.#parts;
     const isSwitch = this.#group !== undefined;
     this.#group = idOf(definition);
-    this.#session = new GroupSession({
+    this.#client = new GroupClient({
       tools: this.#tools,
       definition,
       defer,
@@ -406,8 +451,8 @@ export class GroupOrdering implements Ordering {
         if (isValidator(group, this.self)) void this.#lifecycle.start(definition);
       },
     });
-    for (const one of this.#subscriptions) one.remove = this.#session.events.subscribe(one.topic, one.subscriber);
-    if (isSwitch) this.#session.events.useGroup(definition.founders); // Tells the subscribers to read again.
+    for (const one of this.#subscriptions) one.remove = this.#client.events.subscribe(one.topic, one.subscriber);
+    if (isSwitch) this.#client.events.useGroup(definition.founders); // Tells the subscribers to read again.
     onEvent({ kind: 'learned', definition });
     if (isValidator(definition.founders, this.self)) void this.#lifecycle.start(definition);
   }
@@ -417,7 +462,7 @@ export class GroupOrdering implements Ordering {
     if (isQuorateError(error, 'NO_QUORUM') || isQuorateError(error, 'UNKNOWN_OUTCOME')) this.#finder.askAll();
   }
 
-  /** Returns true for the error of a request whose session ended because this node switched to another group. */
+  /** Returns true for the error of a request whose client ended because this node switched to another group. */
   #isCutShort(error: unknown): boolean {
     return isQuorateError(error, 'STOPPED') && !this.#stopping.signal.aborted;
   }
@@ -428,7 +473,7 @@ export class GroupOrdering implements Ordering {
       traffic: this.#traffic,
       finder: this.#finder,
       group: this.#group,
-      session: this.#session,
+      client: this.#client,
       validator,
       learner,
     };

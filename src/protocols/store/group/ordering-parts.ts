@@ -29,7 +29,7 @@ export interface GroupOrderingParts
   /** Returns true if this node was a validator of the group. Its log then shows whether it still is. */
   readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
   readonly verifier?: SignatureVerifier;
-  /** As in `ClientDriver`. */
+  /** Runs a function after the current turn of the event loop. */
   readonly defer?: (run: () => void) => void;
   readonly options: GroupOptions;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;

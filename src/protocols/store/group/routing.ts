@@ -1,21 +1,20 @@
 /** Hands what arrives from a peer to the part of this node that it is for: the finder, the client or the validator. */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { encodeMessage } from '../../pbft/encoding.ts';
+import { encodeMessage, numberOf, openPacket, type Packet } from '../../pbft/encoding.ts';
 import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
-import { numberOf, openPacket, type Packet } from '../../pbft/packets.ts';
 import type { GroupFinder } from './finder.ts';
 import type { GroupFrame } from './frames.ts';
-import type { GroupSession } from './session.ts';
+import type { GroupClient } from './group-client.ts';
 import type { GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 
 export interface Recipients {
   readonly traffic: GroupTraffic;
   readonly finder: GroupFinder;
-  /** The hexadecimal id of the session's group. */
+  /** The hexadecimal id of the client's group. */
   readonly group: string | undefined;
-  readonly session: GroupSession | undefined;
+  readonly client: GroupClient | undefined;
   readonly validator: Validator | undefined;
   readonly learner: Validator | undefined;
 }
@@ -32,7 +31,7 @@ const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribe
 
 export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void {
   const number = numberOf(packet);
-  const { traffic, finder, group, session, validator, learner } = to;
+  const { traffic, finder, group, client, validator, learner } = to;
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
   const theirs = finder.announcements.groupOf(from);
   if (theirs !== undefined && theirs !== group) {
@@ -44,7 +43,7 @@ export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void
     traffic.count('agreement: this group gives way to another');
     return;
   }
-  if (forClients.has(number)) session?.client.receive(from, packet);
+  if (forClients.has(number)) client?.driver.receive(from, packet);
   if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
   if (validator !== undefined && number === messageNumbers.request) {
     validator.flow.admit(packet, (request) => validator.replica.receive(from, request));
@@ -52,16 +51,16 @@ export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void
   if (validator === undefined && number === messageNumbers.status) onStatus(to, from, packet);
 }
 
-export function routeFrame({ finder, session, validator }: Recipients, from: NodeId, frame: GroupFrame): void {
+export function routeFrame({ finder, client, validator }: Recipients, from: NodeId, frame: GroupFrame): void {
   if (frame.type === 'which') finder.onWhich(from);
   else if (frame.type === 'group') finder.onGroup(from, frame);
-  else if (answers.has(frame.type)) session?.onFrame(from, frame);
+  else if (answers.has(frame.type)) client?.onFrame(from, frame);
   else validator?.onFrame(from, frame);
 }
 
 /** Requests the succession from a validator of a later epoch, which may have just added this node as a validator. */
-function onStatus({ traffic, finder: { definition }, session }: Recipients, from: NodeId, packet: Packet): void {
-  const group = session?.client.group;
+function onStatus({ traffic, finder: { definition }, client }: Recipients, from: NodeId, packet: Packet): void {
+  const group = client?.driver.group;
   if (definition === undefined || group === undefined) return;
   const decoded = openPacket(packet, definition.parameters);
   if (typeof decoded === 'string' || decoded.message.type !== 'status') return;

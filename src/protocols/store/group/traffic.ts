@@ -12,9 +12,9 @@ import { DeferredRequests, type RequestHandler } from '../../../p2p/limits/defer
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
+import { isEncoded, type Packet } from '../../pbft/encoding.ts';
 import type { Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
-import { isEncoded, type Packet } from '../../pbft/packets.ts';
 import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import type { GroupValues } from '../values/group-values.ts';
@@ -75,11 +75,11 @@ export interface GroupTools {
 
 export interface TrafficParts {
   readonly self: NodeId;
-  /** Appended to the protocol names, because a node may follow two groups. */
+  /** This suffix is appended to the protocol names, because a node may follow two groups. */
   readonly protocolSuffix: string;
   readonly network: Network;
   readonly clock: Clock;
-  /** As in `ClientDriver`. */
+  /** Runs a function after the current turn of the event loop. */
   readonly defer: ((run: () => void) => void) | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   readonly isValidator: (peer: NodeId) => boolean;

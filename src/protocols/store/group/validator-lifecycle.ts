@@ -14,9 +14,8 @@ import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
-import { decodeStable } from '../../pbft/encoding.ts';
+import { decodeOutcome, decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
-import { decodeOutcome } from '../../pbft/outcome.ts';
 import { type CoordinationMachine, RulesNotLoadedError } from '../machine/machine.ts';
 import type { GroupAnnouncements } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
@@ -78,7 +77,7 @@ export class ValidatorLifecycle {
   readonly stores: ValidatorStores;
   readonly #parts: LifecycleParts;
   #validator: Validator | undefined;
-  /** Those of the latest validator. Channels outlast its restart, so no peer would subscribe again. */
+  /** The subscriptions at the latest validator. Channels outlast its restart, so no peer would subscribe again. */
   #subscriptions: EventServer | undefined;
   #learner: Learner | undefined;
   #log: WriteAheadLog | undefined;
@@ -116,7 +115,7 @@ export class ValidatorLifecycle {
     return this.#failure;
   }
 
-  /** Undefined if this node has no log of the group. */
+  /** The state of this node's log of the group, or undefined if it has none. */
   get logState(): LogState | undefined {
     const state = this.#validator?.replica.state;
     if (state === undefined) return this.#starting && { last: Number.POSITIVE_INFINITY, isBlank: false };
@@ -205,7 +204,7 @@ export class ValidatorLifecycle {
     this.#validator = validator;
     validator.start();
     if (this.#validator !== validator) {
-      // It failed while replaying its log, and has scheduled a tick since.
+      // The validator failed while replaying its log, and has scheduled a tick since.
       validator.stop();
       return;
     }

@@ -4,26 +4,25 @@
  */
 
 import { sameBytes, Writer } from '../../../base/encoding/byte-fields.ts';
-import type { QuorateError } from '../../../base/errors.ts';
-import { isQuorateError } from '../../../base/errors.ts';
+import { isQuorateError, type QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import { FatalApplicationError } from '../../pbft/application.ts';
+import type { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts';
+import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
+import { type Application, type CommandContext, FatalApplicationError } from '../../pbft/application.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
-import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
+import { encodeMessage, numberOf, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator, primaryOf } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
-import { numberOf } from '../../pbft/packets.ts';
 import type { RequestResult } from '../../pbft/replicated.ts';
 import type { ValidatorArchive } from '../archive/archive.ts';
 import { statementBytes } from '../certificates/certificate.ts';
-import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
+import { type CoordinationMachine, type MachineEvent, rowsRootOf, tickCommand } from '../machine/machine.ts';
 import type { ValueReplicator } from '../values/value-replicator.ts';
 import { encodeDefinition, type GroupDefinition, idOf } from './definition.ts';
 import { EventServer } from './event-server.ts';
-import { EventfulApplication } from './eventful-application.ts';
 import type { GroupFrame } from './frames.ts';
 import { DiskCheck } from './state/disk-check.ts';
 import { FlowControl } from './state/flow-control.ts';
@@ -36,7 +35,7 @@ export interface ValidatorParts
   extends Pick<RowReplicatorParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
-  /** Its tree is in `stores.rows`. */
+  /** The machine's tree is in `stores.rows`. */
   readonly machine: CoordinationMachine;
   readonly log: WriteAheadLog;
   readonly stores: Stores;
@@ -80,7 +79,7 @@ export class Validator {
   readonly #check: DiskCheck;
   readonly #reclaimer: Reclaimer;
   #isStopped = false;
-  /** This disk has had everything of this sequence. */
+  /** The last sequence whose rows and large values were all found on this disk. */
   #heldUpTo = -1;
   #isCompleting = false;
   readonly #tick: Alarm;
@@ -226,7 +225,7 @@ export class Validator {
   size():
     | { readonly format: number; readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean }
     | undefined {
-    const { machine } = this.#application;
+    const { machine } = this.#parts;
     return this.#read(() => ({
       format: machine.format,
       hasRows: machine.hasRows,
@@ -246,7 +245,7 @@ export class Validator {
     return isHeld;
   }
 
-  /** What was read so far to answer `holds`. */
+  /** The bytes that were read from the disk so far to answer `holds`. */
   get checkedBytes(): number {
     return this.#check.checkedBytes;
   }
@@ -325,7 +324,7 @@ export class Validator {
     const { definition, tools } = this.#parts;
     const { identity, traffic } = tools;
     const { group } = this;
-    const { machine } = this.#application;
+    const { machine } = this.#parts;
     const statement = isValidator(group, identity.id) ? this.#read(() => machine.settled(query)) : undefined;
     const succession = this.replica.state.epochProofs.slice(0, maxSuccession).map((proof) => {
       const writer = new Writer();
@@ -345,7 +344,7 @@ export class Validator {
 
   /** Schedules a tick for the machine's next deadline. The validators are staggered, so usually only one sends it. */
   #planTick(): void {
-    const due = this.#read(() => this.#application.machine.nextDeadline());
+    const due = this.#read(() => this.#parts.machine.nextDeadline());
     if (due !== undefined && due === this.#tickFor) return;
     this.#tick.set(Number.POSITIVE_INFINITY);
     this.#tickFor = undefined;
@@ -379,5 +378,107 @@ export class Validator {
     // The tick may have been too early: agreed time can run a little slower than real time.
     const isUnplanned = this.#tickFor === due && this.#tick.at === Number.POSITIVE_INFINITY;
     if (due !== undefined && isUnplanned) this.#wakeFor(due, tickAgainMs);
+  }
+}
+
+/** This error is created once, because a flood throws it many times. */
+const overShare = new Error('This peer has used up its share of the processor.');
+
+/** A read cannot wait for the next turn of the event loop, so it may prolong this one by this many milliseconds. */
+const readSliceMs = 20;
+
+interface Shares {
+  readonly budget: Pick<InboundBudget, 'measure'>;
+  readonly requests: Pick<DeferredRequests, 'allows'>;
+}
+
+/**
+ * Adapts the coordination machine to the agreement protocol. Events are buffered by sequence, because a validator
+ * sends them only once that sequence is on its disk.
+ */
+export class EventfulApplication implements Application {
+  readonly machine: CoordinationMachine;
+  /** The sequence of the command that runs, or ran last. */
+  seq = 0;
+  readonly #shares: Shares;
+  readonly #self: NodeId;
+  readonly #events = new Map<number, MachineEvent[]>();
+  /** The root of the rows in each snapshot made here, so that `referenceOf` need not decode it. */
+  readonly #roots = new WeakMap<Uint8Array, string | undefined>();
+  #replaced = false;
+
+  constructor(machine: CoordinationMachine, shares: Shares, self: NodeId) {
+    this.machine = machine;
+    this.#shares = shares;
+    this.#self = self;
+  }
+
+  apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    this.seq = context.seq;
+    const result = this.#shares.budget.measure(context.client, () => this.machine.apply(command, context));
+    const events = this.machine.takeEvents();
+    if (events.length > 0) {
+      const kept = this.#events.get(context.seq);
+      if (kept === undefined) this.#events.set(context.seq, [...events]);
+      else for (const event of events) kept.push(event);
+    }
+    return result;
+  }
+
+  get format(): number {
+    return this.machine.format;
+  }
+
+  get isIncremental(): boolean {
+    return this.machine.hasRows;
+  }
+
+  get allowsUnsigned(): boolean {
+    return this.machine.hasRows;
+  }
+
+  get expiresReplies(): boolean {
+    return this.machine.expiresReplies;
+  }
+
+  get work(): number {
+    return this.machine.work;
+  }
+
+  /** Throws if `asker` has used up its share, so that the replica drops the read. */
+  query(query: Uint8Array, asker?: NodeId): Uint8Array {
+    if (asker === undefined) return this.machine.query(query);
+    // A read that waited for a commit cost nothing when it arrived, and up to a thousand of them become due at once.
+    if (asker !== this.#self && !this.#shares.requests.allows(asker, readSliceMs)) throw overShare;
+    return this.#shares.budget.measure(asker, () => this.machine.query(query));
+  }
+
+  snapshot(): Uint8Array {
+    const snapshot = this.machine.snapshot();
+    this.#roots.set(snapshot, this.machine.tree.seal());
+    return snapshot;
+  }
+
+  referenceOf(snapshot: Uint8Array): string | undefined {
+    return this.#roots.has(snapshot) ? this.#roots.get(snapshot) : rowsRootOf(snapshot);
+  }
+
+  restore(snapshot: Uint8Array): void {
+    this.machine.restore(snapshot);
+    this.#events.clear();
+    this.#replaced = true;
+  }
+
+  take(seq: number): readonly MachineEvent[] {
+    const events = this.#events.get(seq) ?? [];
+    this.#events.delete(seq);
+    return events;
+  }
+
+  /** Returns true once after each replacement of the state, which loses events. */
+  wasReplaced(): boolean {
+    const replaced = this.#replaced;
+    this.#replaced = false;
+    return replaced;
   }
 }

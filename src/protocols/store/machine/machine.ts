@@ -24,12 +24,11 @@ import { firstQuotaBytes } from './quota.ts';
 import type { AnyReducer } from './reducer.ts';
 import { RowMachine } from './row-machine.ts';
 import type { AnyRowReducer, Converter } from './row-reducer.ts';
-import { noTotals } from './row-store.ts';
+import { type MachineValues, noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { type RenewSession, renewSession } from './sessions.ts';
 import { node, schemaFor, whole } from './shapes.ts';
 import { readSnapshot } from './snapshot.ts';
-import type { MachineValues } from './value-counts.ts';
 
 export { RulesNotLoadedError } from './formats.ts';
 export type { MachineEvent } from './sequencer.ts';
@@ -38,7 +37,7 @@ export { rowsRootOf } from './snapshot.ts';
 export type Reducers = readonly (AnyReducer | AnyRowReducer)[];
 
 export interface MachineStorage {
-  /** Default: a tree in memory. */
+  /** The tree that holds the rows. Default: a tree in memory. */
   readonly tree?: RowTree | undefined;
   /** The quota until a validator declares one. It must be the same at every replica. */
   readonly quotaBytes?: number | undefined;
@@ -173,7 +172,7 @@ export class CoordinationMachine implements Application {
     return this.#sequencer.takeEvents();
   }
 
-  /** Also writes the changed pages of the rows to the tree's store. */
+  /** Encodes the state, and writes the changed pages of the rows to the tree's store. */
   snapshot(): Uint8Array {
     const { time, token, revision } = this.#sequencer;
     const root = this.tree.seal();
@@ -188,7 +187,7 @@ export class CoordinationMachine implements Application {
     });
   }
 
-  /** Reads no page: they are needed in the tree's store from the next call on. */
+  /** Replaces the state without reading a page. The pages must be in the tree's store by the next call. */
   restore(snapshot: Uint8Array): void {
     const state = readSnapshot(snapshot);
     const reducers = this.reducersFor(state.format);
@@ -306,7 +305,7 @@ function routed(kind: string, value: Value): Parsed {
   return { kind, reducer: dot < 0 ? kind : kind.slice(0, dot), value };
 }
 
-/** Gives no details: a library's messages differ between its versions, and all replicas must answer identically. */
+/** This refusal has no details, because a library's messages differ between versions and replicas must agree. */
 const invalid = ({ kind }: Pick<Parsed, 'kind'>): Answer =>
   refused('INVALID_ARGUMENT', { reason: 'malformed', kind: kind.slice(0, 64).toWellFormed() });
 

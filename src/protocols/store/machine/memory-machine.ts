@@ -1,10 +1,10 @@
 /** Runs the small reducers, whose state is in memory and in every snapshot. Each has a fixed share of it. */
+
+import { byKey, byText, Sorted } from '../../../base/collections/sorted.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer, Context } from './context.ts';
-import { Deadlines } from './deadlines.ts';
-import { Fullness, growthOf } from './fullness.ts';
 import type { AnyReducer } from './reducer.ts';
 import type { Sequencer } from './sequencer.ts';
 import type { MachineSnapshot } from './snapshot.ts';
@@ -14,12 +14,31 @@ type Snapshot = Pick<MachineSnapshot, 'deadlines' | 'weights' | 'reducers'>;
 /** The encoded state of each reducer when it was new. */
 const founding = new WeakMap<AnyReducer, Uint8Array>();
 
+/**
+ * A weight is a reducer's size in a snapshot. No command adds more than a few times its own length to the state.
+ * So the command lengths since the last measurement give an upper bound, and the state is measured again only when
+ * that bound reaches the limit. These numbers decide whether commands are refused, so they are part of the snapshot.
+ */
+interface Weight {
+  measured: number;
+  /** An upper bound on the current size, in bytes. */
+  atMost: number;
+  at: number;
+}
+
+/** Returns the most that a command of this length adds. Its names recur in several records and deadlines. */
+const growthOf = (commandBytes: number): number => 8 * commandBytes + 1_024;
+/** A reducer counts as full at this fraction of its limit. Otherwise it would be measured constantly near the limit. */
+const fullShare = 15 / 16;
+/** The minimum interval between measurements of a full reducer, in milliseconds of agreed time. */
+const againMs = 5_000;
+
 export class MemoryMachine {
   readonly #sequencer: Sequencer;
   readonly #maxBytes: number | undefined;
   readonly #deadlines = new Deadlines();
-  readonly #fullness = new Fullness();
-  /** By name, in the order of their names. */
+  readonly #weights = new Map<string, Weight>();
+  /** The reducers, sorted by name so that every replica visits them in the same order. */
   #reducers = new Map<string, AnyReducer>();
 
   constructor(sequencer: Sequencer, maxBytes: number | undefined) {
@@ -90,7 +109,7 @@ export class MemoryMachine {
     const parts = this.reducers.map((reducer): [string, Value] => [reducer.name, reducer.snapshot()]);
     return {
       deadlines: this.#deadlines.all().map(({ at, reducer, key }) => [at, reducer, key]),
-      weights: this.#fullness.snapshot(),
+      weights: [...this.#weights].sort(byKey).map(([name, { measured, atMost, at }]) => [name, measured, atMost, at]),
       reducers: parts.filter(([, part]) => part !== undefined),
     };
   }
@@ -98,7 +117,8 @@ export class MemoryMachine {
   restore({ deadlines, weights, reducers }: Snapshot): void {
     this.#deadlines.clear();
     for (const [at, reducer, key] of deadlines) this.#deadlines.set(reducer, key, at);
-    this.#fullness.restore(weights);
+    this.#weights.clear();
+    for (const [name, measured, atMost, at] of weights) this.#weights.set(name, { measured, atMost, at });
     const parts = new Map(reducers as [string, Value][]);
     for (const name of parts.keys()) {
       if (!this.#reducers.has(name)) throw new Error(`The snapshot holds '${name}', which is unknown here.`);
@@ -109,12 +129,23 @@ export class MemoryMachine {
   #isFull(reducer: AnyReducer): boolean {
     const { name, countsBytes } = reducer;
     if (countsBytes) return false;
-    const measure = (): number => encodeValue(reducer.snapshot()).length + this.#deadlines.bytesOf(name);
-    return this.#fullness.isFull(name, this.#maxBytesOf(reducer), this.#sequencer.time, measure);
+    const weight = this.#weights.get(name);
+    const maxBytes = this.#maxBytesOf(reducer);
+    const most = maxBytes * fullShare;
+    if (weight === undefined || (weight.measured <= most && weight.atMost <= maxBytes)) return false;
+    const { time } = this.#sequencer;
+    if (weight.measured <= most || time >= weight.at + againMs) {
+      const measured = encodeValue(reducer.snapshot()).length + this.#deadlines.bytesOf(name);
+      Object.assign(weight, { measured, atMost: measured, at: time });
+    }
+    return weight.measured > most;
   }
 
   #grew({ name, countsBytes }: AnyReducer, bytes: number): void {
-    if (!countsBytes) this.#fullness.grew(name, bytes);
+    if (countsBytes) return;
+    const weight = this.#weights.get(name);
+    if (weight === undefined) this.#weights.set(name, { measured: 0, atMost: bytes, at: 0 });
+    else weight.atMost += bytes;
   }
 
   #maxBytesOf({ maxStateBytes, spareBytes = 0 }: AnyReducer): number {
@@ -137,5 +168,63 @@ export class MemoryMachine {
         this.#deadlines.set(reducer.name, key, at);
       },
     };
+  }
+}
+
+interface Deadline {
+  readonly at: number;
+  readonly reducer: string;
+  readonly key: string;
+}
+
+const byTime = (a: Deadline, b: Deadline): number =>
+  a.at - b.at || byText(a.reducer, b.reducer) || byText(a.key, b.key);
+
+/** The reducers' deadlines, in agreed time. Ties are broken by reducer and key, never by the order of scheduling. */
+export class Deadlines {
+  readonly #wanted = new Map<string, Deadline>();
+  #inOrder = new Sorted(byTime);
+
+  /** Replaces this reducer's deadline for this key; undefined cancels it. */
+  set(reducer: string, key: string, at: number | undefined): void {
+    const id = `${reducer}\0${key}`;
+    const before = this.#wanted.get(id);
+    if (before !== undefined) this.#inOrder.delete(before);
+    if (at === undefined) {
+      this.#wanted.delete(id);
+      return;
+    }
+    const deadline = { at, reducer, key };
+    this.#wanted.set(id, deadline);
+    this.#inOrder.add(deadline);
+  }
+
+  next(): Deadline | undefined {
+    return this.#inOrder.first;
+  }
+
+  takeDue(time: number): Deadline | undefined {
+    const first = this.next();
+    if (first === undefined || first.at > time) return undefined;
+    this.set(first.reducer, first.key, undefined);
+    return first;
+  }
+
+  /** Returns an upper bound on the stored size of one reducer's deadlines, in bytes. */
+  bytesOf(reducer: string): number {
+    let bytes = 0;
+    for (const wanted of this.#wanted.values()) {
+      if (wanted.reducer === reducer) bytes += 32 + Buffer.byteLength(wanted.key);
+    }
+    return bytes;
+  }
+
+  all(): Deadline[] {
+    return this.#inOrder.all();
+  }
+
+  clear(): void {
+    this.#wanted.clear();
+    this.#inOrder = new Sorted(byTime);
   }
 }

@@ -1,7 +1,7 @@
 /** What the quota admits. All shares are fractions of it, and the same at every replica. */
 import { maxFaulty, quorum } from '../../pbft/quorum.ts';
-import type { Totals } from './accounts.ts';
 import type { QuotaClass } from './row-reducer.ts';
+import type { Totals } from './row-store.ts';
 
 /** The quota until a validator declares one. */
 export const firstQuotaBytes = 4 * 1024 * 1024 * 1024;
@@ -12,13 +12,13 @@ export const leastQuotaBytes = 1024 * 1024;
  * @limit Storage
  */
 export const mostQuotaBytes = 1024 * 1024 * 1024 * 1024 * 1024;
-/** From here on, default retentions end early. So what is above it cannot be freed without the application. */
+/** Above this share, default retentions end early. So only the application can free what remains above it. */
 export const spareShare = 0.75;
-/** From here on, health warns. */
+/** Above this share, health warns. */
 export const warningShare = 0.8;
-/** From here on, only nodes within their fair share add new work. */
+/** Above this share, only nodes within their fair share add new work. */
 export const commonShare = 0.9;
-/** How far open work may go. */
+/** Work that has already begun may fill the store up to this share. */
 export const reserveShare = 1.5;
 
 /** One share is left for a node that has stored nothing yet. */
@@ -34,7 +34,7 @@ export function limitFor(need: QuotaClass, totals: Totals, ofNode: () => number)
 
 export interface Declared {
   readonly bytes: number;
-  /** True if it follows from the validator's room, and false if an operator chose it. */
+  /** True if the quota follows from the validator's room, and false if an operator chose it. */
   readonly isMeasured: boolean;
 }
 

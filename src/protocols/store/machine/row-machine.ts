@@ -4,13 +4,12 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
-import { bytesOfNode } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
-import { RowDeadlines } from './row-deadlines.ts';
-import type { AnyRowReducer, RowCommandContext, RowContext } from './row-reducer.ts';
-import { RowStore } from './row-store.ts';
+import type { AnyRowReducer, BoundReducer, RowCommandContext, RowContext, RowDeadline } from './row-reducer.ts';
+import { bytesOfNode, RowStore } from './row-store.ts';
+import { table } from './rows.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
 import { schemaFor } from './shapes.ts';
@@ -24,40 +23,53 @@ const announcedStep = 50;
 /** The client of work that no command asked for. */
 const nobody = '' as NodeId;
 
+type DeadlineKind = RowDeadline['kind'];
+type DeadlineKey = readonly [at: number, reducer: string, key: string | number];
+
+/** Deadlines are rows too, sorted by the time at which they are due. */
+const deadlines = {
+  timer: table<DeadlineKey>('due.timer'),
+  retention: table<DeadlineKey>('due.retention'),
+  spare: table<DeadlineKey>('due.spare'),
+};
+const deadlineKinds: readonly DeadlineKind[] = ['timer', 'retention', 'spare'];
+
 export class RowMachine {
   readonly store: RowStore;
-  /** Those given to `use`. */
+  /** The reducers that were given to `use`, without the machine's own. */
   reducers: readonly AnyRowReducer[] = [];
   /** The format of the state while there are reducers. */
   format: number;
   readonly #sequencer: Sequencer;
-  readonly #deadlines: RowDeadlines;
   readonly #values: ValuesReducer;
-  /** By name, in the order of their names. */
-  #reducers: ReadonlyMap<string, readonly [AnyRowReducer, RowContext]> = new Map();
+  /** All reducers, sorted by name so that every replica visits them in the same order. */
+  #reducers: ReadonlyMap<string, BoundReducer<RowContext>> = new Map();
   /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
   #budget = { seq: -1, writes: 0 };
   /** Where the tokens and events of the current transaction begin. */
-  #mark: ReturnType<Sequencer['mark']> = [0, 0];
+  #mark = { token: 0, revision: 0 };
   #isQuotaWaived = false;
+  /** Caches the time of the first deadline of each kind, or Infinity, because every batch asks for it. */
+  #firstDeadlines: Partial<Record<DeadlineKind, number | undefined>> = {};
+  /** No deadline is earlier than this. Deleting one does not move it, so most commands need not look for the first. */
+  #notBefore = Number.NEGATIVE_INFINITY;
 
   constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer, format: number) {
     this.format = format;
     this.store = new RowStore(tree, quotaBytes);
     this.#sequencer = sequencer;
     this.#values = new ValuesReducer(this.store.values);
-    this.#deadlines = new RowDeadlines(this.store.reader);
   }
 
-  /** Without reducers, it answers nothing. */
+  /** Replaces the reducers. The machine adds its own for values, storage and sessions, unless the list is empty. */
   use(reducers: readonly AnyRowReducer[]): void {
     this.reducers = reducers;
     const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
     const own = [this.#values, new StorageReducer(this.store.totals), sessions];
     const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
     all.sort((a, b) => (a.name < b.name ? -1 : 1));
-    this.#reducers = new Map(all.map((reducer) => [reducer.name, [reducer, this.#contextOf(reducer.name)]]));
-    this.#deadlines.reread();
+    this.#reducers = new Map(all.map((reducer) => [reducer.name, { reducer, context: this.#contextOf(reducer.name) }]));
+    this.#dropDeadlineCache();
     this.#budget.seq = -1;
   }
 
@@ -66,13 +78,13 @@ export class RowMachine {
   }
 
   reducer(name: string): AnyRowReducer | undefined {
-    return this.#reducers.get(name)?.[0];
+    return this.#reducers.get(name)?.reducer;
   }
 
   /** Returns the agreed time of the next deadline, or Infinity. */
   nextDeadline(): number {
-    const isSpareDue = this.#isShort && Number.isFinite(this.#deadlines.next('spare'));
-    return Math.min(this.#deadlines.next(), isSpareDue ? this.#sequencer.time : Number.POSITIVE_INFINITY);
+    const isSpareDue = this.#isShort && Number.isFinite(this.#firstAt('spare'));
+    return Math.min(this.#firstAt(), isSpareDue ? this.#sequencer.time : Number.POSITIVE_INFINITY);
   }
 
   /** Handles the deadlines that are due, as far as the budget of the batch `seq` goes. */
@@ -81,11 +93,11 @@ export class RowMachine {
     const { store } = this;
     const { time } = this.#sequencer;
     while (this.#budget.writes > 0) {
-      const due = this.#deadlines.due(time, this.#isShort);
+      const due = this.#due(time);
       if (due === undefined) return;
-      const [name, deadline] = due;
+      const { name, deadline } = due;
       const before = store.writes;
-      // On its own: if `expire` throws, the deadline must not come again before every command.
+      // The removal is a separate transaction. Otherwise a deadline whose `expire` throws would recur forever.
       this.#transact(name, (_, { unschedule }) => unschedule(deadline));
       this.#transact(name, (reducer, context) => {
         if (deadline.at > time)
@@ -103,11 +115,11 @@ export class RowMachine {
     let isRefused = false;
     this.#isQuotaWaived = false;
     const answer = this.#attempt(() => {
-      const [reducer, context] = this.#entry(name, client);
+      const { reducer, context } = this.#entry(name, client);
       const answer = reducer.apply(command, context);
       if (!answer.ok) return answer;
       for (const value of store.values.newlyUsed())
-        this.#values.release(client, value, this.#entry(this.#values.name, client)[1]);
+        this.#values.release(client, value, this.#entry(this.#values.name, client).context);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
       if (store.totals.bytes <= used || this.#isQuotaWaived) return answer;
       const limit = limitFor(reducer.quotaClassOf(command, featuresOf(this.format)), store.totals, () =>
@@ -125,7 +137,7 @@ export class RowMachine {
   }
 
   readonly #forward: RowCommandContext['forward'] = (command, client) => {
-    const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')), client);
+    const { reducer, context } = this.#entry(command.kind.slice(0, command.kind.indexOf('.')), client);
     return reducer.apply(v.parse(schemaFor(reducer.commands, command.kind), command), context);
   };
 
@@ -164,7 +176,7 @@ export class RowMachine {
   #noteRefusal(): void {
     const { totals } = this.store;
     const { time } = this.#sequencer;
-    // At most once a second, since a producer may retry in a loop.
+    // A refusal is announced at most once a second, since a producer may retry in a loop.
     if (Math.floor(totals.refusedAt / 1_000) < Math.floor(time / 1_000)) this.#sequencer.emit(usageTopic, true);
     totals.refusedAt = time;
     totals.refusedWith = totals.bytes;
@@ -174,7 +186,8 @@ export class RowMachine {
   /** Runs work that cannot be refused. */
   #transact(name: string, work: (reducer: AnyRowReducer, context: RowContext) => void): void {
     this.#attempt(() => {
-      work(...this.#entry(name, nobody));
+      const { reducer, context } = this.#entry(name, nobody);
+      work(reducer, context);
       if (!this.store.settle()) throw new Error(`'${name}' wrote a reference to a value that does not exist.`);
       return done();
     });
@@ -185,7 +198,7 @@ export class RowMachine {
     this.#mark = this.#sequencer.mark();
     const takeBack = (): void => {
       this.store.rollBack();
-      this.#deadlines.reread();
+      this.#dropDeadlineCache();
       this.#sequencer.returnTo(this.#mark);
     };
     let answer: Answer;
@@ -202,13 +215,13 @@ export class RowMachine {
     return answer;
   }
 
-  #entry(name: string, client: NodeId): readonly [AnyRowReducer, RowCommandContext] {
+  #entry(name: string, client: NodeId): BoundReducer {
     const entry = this.#reducers.get(name);
     if (entry === undefined)
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
     const { time, validators } = this.#sequencer;
-    const { worked, nextToken, emit, rows, schedule, unschedule } = entry[1];
-    // Without a spread, which costs as much as writing a row.
+    const { worked, nextToken, emit, rows, schedule, unschedule } = entry.context;
+    // The fields are listed, because a spread costs as much as writing a row.
     const context = {
       time,
       validators,
@@ -224,7 +237,7 @@ export class RowMachine {
       commit: this.#commit,
       waiveQuota: this.#waiveQuota,
     };
-    return [entry[0], context];
+    return { reducer: entry.reducer, context };
   }
 
   #contextOf(name: string): RowContext {
@@ -233,8 +246,44 @@ export class RowMachine {
       ...this.#sequencer.context(),
       rows,
       features: featuresOf(this.format),
-      schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
-      unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
+      schedule: ({ at, key, kind }, payer) => {
+        rows.put(deadlines[kind], [Math.ceil(at), name, key], true, payer);
+        this.#notBefore = Math.min(this.#notBefore, Math.ceil(at));
+        const first = this.#firstDeadlines[kind];
+        if (first !== undefined) this.#firstDeadlines[kind] = Math.min(first, Math.ceil(at));
+      },
+      unschedule: ({ at, key, kind }) => {
+        rows.delete(deadlines[kind], [Math.ceil(at), name, key]);
+        if (this.#firstDeadlines[kind] === Math.ceil(at)) this.#firstDeadlines[kind] = undefined;
+      },
     };
+  }
+
+  #dropDeadlineCache(): void {
+    this.#firstDeadlines = {};
+    this.#notBefore = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Returns the time of the first deadline of a kind or of all kinds, or Infinity. */
+  #firstAt(kind?: DeadlineKind): number {
+    if (kind === undefined) return Math.min(this.#firstAt('timer'), this.#firstAt('retention'), this.#firstAt('spare'));
+    if (this.#firstDeadlines[kind] === undefined) {
+      const [[at]] = this.store.reader.first(deadlines[kind], []) ?? [[Number.POSITIVE_INFINITY]];
+      this.#firstDeadlines[kind] = at;
+    }
+    return this.#firstDeadlines[kind];
+  }
+
+  /** Returns the deadline to handle next, and the name of its reducer. While space is short, every spare one is due. */
+  #due(time: number): { readonly name: string; readonly deadline: RowDeadline } | undefined {
+    const isShort = this.#isShort;
+    if (!isShort && time >= this.#notBefore) this.#notBefore = this.#firstAt();
+    if (!isShort && time < this.#notBefore) return undefined;
+    const isSpareDue = isShort && Number.isFinite(this.#firstAt('spare'));
+    const kind = deadlineKinds.find((one) => this.#firstAt(one) <= time) ?? (isSpareDue ? 'spare' : undefined);
+    const first = kind && this.store.reader.first(deadlines[kind], []);
+    if (kind === undefined || first === undefined) return undefined;
+    const [[at, name, key]] = first;
+    return { name, deadline: { at, key, kind } };
   }
 }

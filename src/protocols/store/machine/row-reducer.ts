@@ -93,3 +93,9 @@ export type AnyRowReducer = RowReducer<{ kind: string }, { kind: string }>;
 
 /** Writes the rows for what a reducer held in memory: its snapshot, and its deadlines by key. */
 export type Converter = (snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext) => void;
+
+/** A reducer, with the context that charges the rows it writes to its name. */
+export interface BoundReducer<C extends RowContext = RowCommandContext> {
+  readonly reducer: AnyRowReducer;
+  readonly context: C;
+}

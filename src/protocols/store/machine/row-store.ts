@@ -1,12 +1,11 @@
 /** The rows of all reducers, changed one transaction at a time. It is the only place that counts their bytes. */
+
+import { referenceIn, type ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowValue } from '../../../storage/tree/page.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
-import { Accounts, type Totals } from './accounts.ts';
-import { encodeKey } from './keys.ts';
-import { encodedRow, heldRow, markIn, valueIn } from './row-values.ts';
-import type { Key, Payer, RowReader, Rows, Table } from './rows.ts';
-import { Tables } from './tables.ts';
-import { referencesIn, ValueCounts } from './value-counts.ts';
+import { type Key, type Payer, type RowReader, type Rows, type Table, table } from './rows.ts';
+import { encodedRow, encodeKey, heldRow, markIn, Tables, valueIn } from './tables.ts';
 
 /** The reducer whose rows make a large value exist. */
 export const reservingReducer = 'values';
@@ -43,7 +42,7 @@ export class RowStore {
     return this.#tables;
   }
 
-  /** See `Tables.writes`. */
+  /** The number of rows written so far. Only differences are the same at every replica. */
   get writes(): number {
     return this.#tables.writes;
   }
@@ -79,7 +78,7 @@ export class RowStore {
     this.restore(this.#committed);
   }
 
-  /** Call it when the tree has been opened at another root. */
+  /** Replaces the totals and drops the open transaction. Call it when the tree has been opened at another root. */
   restore(totals: Totals): void {
     this.#tables.commit();
     this.#accounts.discard();
@@ -112,4 +111,292 @@ export class RowStore {
     if (mark % 2 === 1) for (const reference of referencesIn(valueIn(before))) this.values.remove(reference);
     return true;
   }
+}
+
+/** The sums that every command needs. They are part of the snapshot. */
+export interface Totals {
+  bytes: number;
+  /** How many nodes are charged for something. */
+  nodes: number;
+  lastAccount: number;
+  quota: number;
+  /** How many `spare` deadlines came early, and the agreed time of the last. */
+  forgotten: number;
+  forgottenAt: number;
+  /** The agreed time of the last command that did not fit, and the bytes that were in use then. */
+  refusedAt: number;
+  refusedWith: number;
+  /** The share of the quota that was in use at the last announcement, in thousandths. */
+  announced: number;
+  /** The accounts that were charged last, the latest at the end. Their rows may lag, which spares most commands them. */
+  recent: readonly Balance[];
+}
+
+type Owner = readonly [node: NodeId, reducer: string, name: string];
+
+type Sized = readonly [...Owner, bytes: number];
+/** `written` is what the account's row says. */
+type Balance = readonly [account: number, ...Owner, bytes: number, written: number];
+/** A balance is a list because snapshots hold it. These are the positions of the fields that identify it. */
+const field = { account: 0, node: 1, reducer: 2, name: 3 } as const;
+
+const maxRecent = 32;
+const maxLagBytes = 64 * 1024;
+
+const accounts = table<[account: number], Sized>('storage.account');
+const numbers = table<Owner, number>('storage.number');
+const nodes = table<[node: NodeId], number>('storage.node');
+/** Accounts by the number of bits in their size, so that few changes move one. */
+const bySize = table<[bits: number, account: number]>('storage.size');
+
+const bitsOf = (bytes: number): number => (bytes < 2 ** 32 ? 32 - Math.clz32(bytes) : 32 + bitsOf(bytes / 2 ** 32));
+
+/** Counts the bytes of rows and large values: in all, for each node, and for what each node keeps under each name. */
+class Accounts {
+  readonly #tables: Tables;
+  readonly #totals: Totals;
+  /** The charges that are not yet in the rows, by account. */
+  readonly #charges = new Map<number, number>();
+  /** The last lookup. It stays valid until an account is closed or a command is taken back. */
+  #last: (Payer & { readonly reducer: string; readonly account: number }) | undefined;
+
+  constructor(tables: Tables, totals: Totals) {
+    this.#tables = tables;
+    this.#totals = totals;
+  }
+
+  /** Returns the number of an account, and opens it if necessary. */
+  of(reducer: string, { node, name }: Payer): number {
+    const last = this.#last;
+    if (last?.node === node && last.reducer === reducer && last.name === name) return last.account;
+    const owner = [node, reducer, name] as const;
+    const recent = this.#totals.recent.findLast(
+      (one) => one[field.name] === name && one[field.reducer] === reducer && one[field.node] === node,
+    );
+    const account = recent?.[field.account] ?? this.#tables.get(numbers, owner) ?? this.#open(owner);
+    this.#last = { node, reducer, name, account };
+    return account;
+  }
+
+  charge(account: number, bytes: number): void {
+    this.#charges.set(account, (this.#charges.get(account) ?? 0) + bytes);
+  }
+
+  /** Writes the charges, and closes the accounts that have become empty. */
+  settle(): void {
+    if (this.#charges.size === 0) return;
+    for (const [account, bytes] of this.#charges) this.#settle(account, bytes);
+    this.#charges.clear();
+  }
+
+  /** Forgets the charges since the last `settle`. */
+  discard(): void {
+    this.#charges.clear();
+    this.#last = undefined;
+  }
+
+  #open(owner: Owner): number {
+    const account = ++this.#totals.lastAccount;
+    this.#tables.set(numbers, owner, account);
+    this.#tables.set(accounts, [account], [...owner, 0]);
+    return account;
+  }
+
+  #settle(account: number, charged: number): void {
+    const totals = this.#totals;
+    // Counters often rewrite a row at the same size. If its account is the latest, nothing changes.
+    if (charged === 0 && totals.recent.at(-1)?.[field.account] === account) return;
+    const index = totals.recent.findLastIndex((one) => one[field.account] === account);
+    const {
+      1: node,
+      2: reducer,
+      3: name,
+      4: before,
+      5: written,
+    } = index < 0 ? this.#read(account) : (totals.recent[index] as Balance);
+    const bytes = before + charged;
+    const isDue = written === 0 || bytes === 0 || Math.abs(bytes - written) > maxLagBytes;
+    if (isDue) this.#write([account, node, reducer, name, bytes, written]);
+    const recent = index < 0 ? [...totals.recent] : totals.recent.toSpliced(index, 1);
+    if (bytes > 0) recent.push([account, node, reducer, name, bytes, isDue ? bytes : written]);
+    if (recent.length > maxRecent) this.#write(recent.shift() as Balance);
+    totals.recent = recent;
+    totals.bytes += charged;
+  }
+
+  #read(account: number): Balance {
+    const found = this.#tables.get(accounts, [account]);
+    if (found === undefined) throw new Error(`A row is charged to account ${account}, which does not exist.`);
+    const [node, reducer, name, bytes] = found;
+    return [account, node, reducer, name, bytes, bytes];
+  }
+
+  #write([account, node, reducer, name, bytes, written]: Balance): void {
+    const tables = this.#tables;
+    tables.set(accounts, [account], bytes === 0 ? undefined : [node, reducer, name, bytes]);
+    if (bytes === 0) {
+      tables.set(numbers, [node, reducer, name], undefined);
+      this.#last = undefined;
+    }
+    if (bitsOf(written) !== bitsOf(bytes)) {
+      tables.set(bySize, [bitsOf(written), account], undefined);
+      if (bytes > 0) tables.set(bySize, [bitsOf(bytes), account], true);
+    }
+    const before = tables.get(nodes, [node]) ?? 0;
+    const now = before + bytes - written;
+    tables.set(nodes, [node], now === 0 ? undefined : now);
+    this.#totals.nodes += Math.sign(now) - Math.sign(before);
+  }
+}
+
+export function bytesOfNode(rows: RowReader, { recent }: Totals, node: NodeId): number {
+  const lag = recent.reduce((sum, [, of, , , bytes, written]) => (of === node ? sum + bytes - written : sum), 0);
+  return (rows.get(nodes, [node]) ?? 0) + lag;
+}
+
+/** Returns the recent accounts, and `count` of the largest. Among sizes within a factor of two, any may be left out. */
+export function largestAccounts(rows: RowReader, { recent }: Totals, count: number): Sized[] {
+  const found = new Map(
+    recent.map(([account, node, reducer, name, bytes]): [number, Sized] => [account, [node, reducer, name, bytes]]),
+  );
+  for (const [[, account]] of rows.range(bySize, [], { reverse: true }).take(count)) {
+    const sized = found.get(account) ?? rows.get(accounts, [account]);
+    if (sized !== undefined) found.set(account, sized);
+  }
+  return [...found.values()];
+}
+
+/**
+ * - `reserved`: a node may upload it. It may never arrive.
+ * - `used`: a quorum has stored it, and a reducer has referred to it.
+ */
+export type ValueState = 'reserved' | 'used';
+
+export interface KnownValue<State = ValueState> extends ValueReference {
+  readonly state: State;
+}
+
+/** What a validator must know to keep the right chunks. The same hash with another size is another value. */
+export interface MachineValues {
+  stateOf(value: ValueReference): ValueState | undefined;
+  /** Returns up to `limit` values in the order of their hashes. */
+  after(value: ValueReference | undefined, limit: number): KnownValue[];
+  /** Calls `listener` after each command that changes a value, also in a replay, but not for `restore`. */
+  listen(listener: (change: KnownValue<ValueState | 'released'>) => void): () => void;
+}
+
+const values = table<[hash: string, bytes: number], readonly [rows: number, account: number, isUsed: boolean]>(
+  'values.count',
+);
+
+interface Change extends ValueReference {
+  rows: number;
+  /** The account of the first new reservation, and of the first other new row. */
+  reserver?: number;
+  user?: number;
+}
+
+/** Counts the rows that refer to each large value. A value exists from its reservation until the last of them is gone. */
+class ValueCounts implements MachineValues {
+  readonly #tables: Tables;
+  readonly #accounts: Accounts;
+  readonly #changes = new Map<string, Change>();
+  readonly #news: KnownValue<ValueState | 'released'>[] = [];
+  readonly #listeners = new Set<Parameters<MachineValues['listen']>[0]>();
+
+  constructor(tables: Tables, accounts: Accounts) {
+    this.#tables = tables;
+    this.#accounts = accounts;
+  }
+
+  stateOf({ hash, bytes }: ValueReference): ValueState | undefined {
+    const found = this.#tables.get(values, [hash, bytes]);
+    const [, , isUsed] = found ?? [];
+    return found && (isUsed ? 'used' : 'reserved');
+  }
+
+  after(value: ValueReference | undefined, limit: number): KnownValue[] {
+    const rows: RowReader = this.#tables;
+    return rows
+      .range(values, [], { after: value && [value.hash, value.bytes] })
+      .take(limit)
+      .map(([[hash, bytes], [, , isUsed]]): KnownValue => ({ hash, bytes, state: isUsed ? 'used' : 'reserved' }))
+      .toArray();
+  }
+
+  listen(listener: Parameters<MachineValues['listen']>[0]): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  add(value: ValueReference, account: number, role: 'reserver' | 'user'): void {
+    const change = this.#changeOf(value);
+    change.rows += 1;
+    change[role] ??= account;
+  }
+
+  remove(value: ValueReference): void {
+    this.#changeOf(value).rows -= 1;
+  }
+
+  /** Returns the values that got a row other than a reservation since the last `settle`. */
+  newlyUsed(): ValueReference[] {
+    return this.#changes.size === 0 ? [] : [...this.#changes.values()].filter(({ user }) => user !== undefined);
+  }
+
+  /** Writes the counts, and charges each value once: to its first user. Returns false if a value is unknown. */
+  settle(): boolean {
+    if (this.#changes.size === 0) return true;
+    for (const change of this.#changes.values()) if (!this.#settle(change)) return false;
+    this.#changes.clear();
+    return true;
+  }
+
+  /** Tells the listeners what was settled. */
+  commit(): void {
+    if (this.#news.length === 0) return;
+    for (const news of this.#news.splice(0)) for (const listener of this.#listeners) listener(news);
+  }
+
+  discard(): void {
+    this.#changes.clear();
+    this.#news.length = 0;
+  }
+
+  #changeOf({ hash, bytes }: ValueReference): Change {
+    const key = `${hash} ${bytes}`;
+    const change = this.#changes.get(key) ?? { hash, bytes, rows: 0 };
+    this.#changes.set(key, change);
+    return change;
+  }
+
+  #settle({ hash, bytes, rows: added, reserver, user }: Change): boolean {
+    const found = this.#tables.get(values, [hash, bytes]);
+    const [before = 0, payer = reserver, wasUsed = false] = found ?? [];
+    if (payer === undefined) return false;
+    const rows = before + added;
+    const isUsed = wasUsed || user !== undefined;
+    const account = wasUsed ? payer : (user ?? payer);
+    if (found !== undefined) this.#accounts.charge(payer, -bytes);
+    if (rows > 0) this.#accounts.charge(account, bytes);
+    this.#tables.set(values, [hash, bytes], rows > 0 ? [rows, account, isUsed] : undefined);
+    if (rows === 0) this.#news.push({ hash, bytes, state: 'released' });
+    else if (found === undefined || isUsed !== wasUsed) {
+      this.#news.push({ hash, bytes, state: isUsed ? 'used' : 'reserved' });
+    }
+    return true;
+  }
+}
+
+/** Adds the references anywhere in `value` to `found`. */
+export function referencesIn(value: unknown, found: ValueReference[] = []): ValueReference[] {
+  if (typeof value !== 'object' || value === null) return found;
+  if (value instanceof Uint8Array) {
+    const reference = referenceIn(value);
+    if (reference !== undefined) found.push(reference);
+  } else {
+    const isListed = Array.isArray(value) || value instanceof Map;
+    for (const item of isListed ? value : Object.values(value)) referencesIn(item, found);
+  }
+  return found;
 }

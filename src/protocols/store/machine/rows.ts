@@ -16,7 +16,7 @@ export interface Table<K extends Key, V> {
 
 /**
  * Declares a table. `V` must be a `Value`; it is not checked when read. An index has the value `true`.
- * Lists of whole numbers, texts, booleans and bytes are cheapest (`row-values.ts`).
+ * Lists of whole numbers, texts, booleans and bytes are cheapest (`HeldRow` in `tables.ts`).
  */
 export const table = <K extends Key, V = true>(name: string): Table<K, V> => ({ name });
 

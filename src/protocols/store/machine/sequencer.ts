@@ -13,7 +13,7 @@ export interface MachineEvent {
   readonly payload: Uint8Array;
 }
 
-type Mark = readonly [token: number, revision: number];
+type Mark = Pick<Sequencer, 'token' | 'revision'>;
 
 export class Sequencer {
   time = 0;
@@ -55,11 +55,11 @@ export class Sequencer {
   }
 
   mark(): Mark {
-    return [this.token, this.revision];
+    return { token: this.token, revision: this.revision };
   }
 
   /** Takes back the tokens and events since `mark`. Nobody may have seen them. */
-  returnTo([token, revision]: Mark): void {
+  returnTo({ token, revision }: Mark): void {
     this.token = token;
     this.revision = revision;
     while ((this.#events.at(-1)?.revision ?? 0) > revision) this.#events.pop();

@@ -15,7 +15,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
 import { maxLeaseMs, minLeaseMs } from './limits.ts';
 import type {
-  AnyRowReducer,
+  BoundReducer,
   QuotaClass,
   RowCommandContext,
   RowContext,
@@ -53,7 +53,7 @@ const command = v.strictObject({
 });
 export type RenewSession = v.InferOutput<typeof command>;
 
-interface Session {
+interface SessionRow {
   readonly node: NodeId;
   readonly id: string;
   readonly round: number;
@@ -66,7 +66,7 @@ type HoldingKey = [reducer: string, node: NodeId, key: string];
 
 /** The sessions that have not ended. Each has a new number, so its client can tell if it ended and was opened again. */
 const numbers = table<[node: NodeId, id: string], number>('sessions.number');
-const sessions = table<[number: number], Session>('sessions.session');
+const sessions = table<[number: number], SessionRow>('sessions.session');
 const holdings = table<[number: number, handle: number], HoldingKey>('sessions.holding');
 const attachments = table<HoldingKey, readonly [number: number, handle: number]>('sessions.attachment');
 /** Why a holding has ended, until its holder detaches it. */
@@ -93,7 +93,7 @@ export function endHolding({ rows }: RowContext, holding: HoldingKey, reason: st
   rows.put(endings, [...attachment], reason, payerOf(holding[1]));
 }
 
-type ReducerOf = (name: string, client: NodeId) => readonly [AnyRowReducer, RowCommandContext];
+type ReducerOf = (name: string, client: NodeId) => BoundReducer;
 
 export class SessionsReducer implements RowReducer<RenewSession> {
   readonly name = 'sessions';
@@ -112,9 +112,10 @@ export class SessionsReducer implements RowReducer<RenewSession> {
   /** The machine has run the renewals, and left in `attach` those that succeeded (`renewSession`). */
   apply({ id, round, seen, leaseMs, attach, detach }: RenewSession, context: RowCommandContext): Answer {
     const { rows, client: node, time } = context;
+    const [seenNumber, seenVersion] = seen;
     let number = rows.get(numbers, [node, id]);
     // A backup was restored, which lacks some of the changes. That session is left to expire.
-    if (number === seen[0] && (rows.get(sessions, [number]) as Session).version < seen[1]) number = undefined;
+    if (number === seenNumber && (rows.get(sessions, [number]) as SessionRow).version < seenVersion) number = undefined;
     if (number === undefined) {
       if (attach.length === 0) return done([0, 0, []]);
       number = context.nextToken();
@@ -141,7 +142,7 @@ export class SessionsReducer implements RowReducer<RenewSession> {
   expire({ key }: RowDeadline, context: RowContext): void {
     const { rows, time } = context;
     const number = Number(key);
-    const { node, id, until } = rows.get(sessions, [number]) as Session;
+    const { node, id, until } = rows.get(sessions, [number]) as SessionRow;
     if (rows.get(numbers, [node, id]) === number) rows.delete(numbers, [node, id]);
     for (const [[, handle]] of rows.range(holdings, [number]).take(maxChanges))
       this.#detach(number, handle, until, context);
@@ -152,7 +153,7 @@ export class SessionsReducer implements RowReducer<RenewSession> {
   #attach(number: number, handle: number, one: { kind: string }, context: RowCommandContext): void {
     const { rows, client, time } = context;
     this.#detach(number, handle, time, context);
-    const [reducer, ofReducer] = this.#reducerOf(one.kind.slice(0, one.kind.indexOf('.')), client);
+    const { reducer, context: ofReducer } = this.#reducerOf(one.kind.slice(0, one.kind.indexOf('.')), client);
     const key = reducer.leases?.attach(one, ofReducer);
     if (key === undefined) return;
     const holding: HoldingKey = [reducer.name, client, key];
@@ -170,7 +171,7 @@ export class SessionsReducer implements RowReducer<RenewSession> {
     if (rows.delete(endings, [number, handle])) return;
     rows.delete(attachments, holding);
     const [name, node, key] = holding;
-    const [reducer, context] = this.#reducerOf(name, node);
+    const { reducer, context } = this.#reducerOf(name, node);
     reducer.leases?.detach(key, until, context);
   }
 }

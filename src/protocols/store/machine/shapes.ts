@@ -8,7 +8,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxNameLength, maxValueBytes } from './limits.ts';
 
-// These are in nearly every command. One check is several times faster than a pipe, and nobody reads its message.
+// Nearly every command uses these schemas. One check is several times faster than a pipe, and its message is unused.
 export const name = v.custom<string>(
   (input) => typeof input === 'string' && input.length > 0 && input.length <= maxNameLength,
 );

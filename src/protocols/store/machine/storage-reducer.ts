@@ -2,10 +2,10 @@
 import * as v from 'valibot';
 import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { bytesOfNode, largestAccounts, type Totals } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
 import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
+import { bytesOfNode, largestAccounts, type Totals } from './row-store.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
 

@@ -7,10 +7,9 @@ import { encodeReference, maxLargeValueBytes, type ValueReference } from '../../
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
-import { reservingReducer } from './row-store.ts';
+import { type MachineValues, reservingReducer } from './row-store.ts';
 import { table } from './rows.ts';
 import { whole } from './shapes.ts';
-import type { MachineValues } from './value-counts.ts';
 
 /** How long a reservation lasts, in milliseconds. Reserving again renews it. */
 export const reservationMs = 600_000;

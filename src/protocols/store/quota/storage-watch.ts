@@ -11,8 +11,7 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Allowance } from '../../../p2p/limits/allowance.ts';
 import { parseReply, unwrap } from '../client/answers.ts';
 import { orderingOptions } from '../client/arguments.ts';
-import { isExpected } from '../client/client.ts';
-import { isNotConverted } from '../client/format-gate.ts';
+import { isExpected, isNotConverted } from '../client/client.ts';
 import { commonShare, warningShare } from '../machine/quota.ts';
 import { type Usage, usageSchema, usageTopic } from '../machine/storage-reducer.ts';
 import type { InScope, OrderingOptions } from '../options.ts';
@@ -22,7 +21,7 @@ import type { StorageUsage, StorageUser } from './usage.ts';
 
 /** The least time between two reads that no event has asked for, in milliseconds. */
 const freshMs = 10_000;
-/** Shorter than the wait for which health blames the validators. */
+/** A read times out before health would blame the validators for the wait. */
 const readMs = 3_000;
 /** A large write is refused below the line too. The level is then `full` for this long, or until space is freed. */
 const refusalMs = 300_000;
@@ -47,7 +46,7 @@ const kinds = new Map<string, StorageUser['kind']>([
 
 const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.picklist(['zone', 'cluster'])) });
 
-/** `now` is the time on the wall clock. Pure. */
+/** Turns the validators' sums into the public form. `now` is the time on the wall clock. */
 function describeUsage(usage: Usage, now: number): StorageUsage {
   const { bytes: usedBytes, quota, forgotten, forgottenAt, refusedAt, refusedWith, byName, byNode } = usage;
   const isStillRefused = now - refusedAt < refusalMs && usedBytes > refusedWith - quota * slack;
@@ -84,7 +83,7 @@ export class StorageWatch {
   readonly #store: Store;
   readonly #parts: StorageWatchParts;
   readonly #alarm: Alarm;
-  /** Enough for one way through all the twentieths. */
+  /** Limits the rate of reads. A burst can follow the usage through every twentieth of the quota. */
   readonly #reads: Allowance;
   #unsubscribe: readonly (() => void)[] | undefined;
   #usage: Usage | undefined;
@@ -109,13 +108,13 @@ export class StorageWatch {
     });
   }
 
-  /** What was read last. */
+  /** The usage, and the validators that need an upgrade, as of the last read. */
   get known(): Pick<OrderingStatus, 'storage' | 'notUpgraded'> {
     const storage = this.#usage && describeUsage(this.#usage, this.#store.clock.wallNow());
     return { storage, notUpgraded: this.#notUpgraded };
   }
 
-  /** Asks the validators. */
+  /** Reads the current usage from the validators. */
   async usage(options: OrderingOptions & InScope = {}): Promise<StorageUsage> {
     checkCall('storage', usageArguments, options);
     const within = { signal: options.signal, timeoutMs: options.timeoutMs };

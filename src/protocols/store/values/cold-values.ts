@@ -12,7 +12,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
-import type { MachineValues } from '../machine/value-counts.ts';
+import type { MachineValues } from '../machine/row-store.ts';
 import { keyOf } from './carrier.ts';
 import type { ColdMarks } from './cold-marks.ts';
 import { Cooling } from './cooling.ts';

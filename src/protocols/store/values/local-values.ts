@@ -3,7 +3,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import { type Hash, MemoryChunkStore } from '../../../storage/chunk-store.ts';
-import type { MachineValues } from '../machine/value-counts.ts';
+import type { MachineValues } from '../machine/row-store.ts';
 import type { UploadOptions, ValueCarrier } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';

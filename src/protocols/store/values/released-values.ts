@@ -6,7 +6,7 @@
  */
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import type { MachineValues } from '../machine/value-counts.ts';
+import type { MachineValues } from '../machine/row-store.ts';
 import { keyOf } from './carrier.ts';
 import type { ColdMarks } from './cold-marks.ts';
 import type { ValueArchive } from './value-archive.ts';

@@ -15,7 +15,7 @@ import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
-import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
+import type { KnownValue, MachineValues } from '../machine/row-store.ts';
 import { keyOf } from './carrier.ts';
 import { listEntries } from './chunk-tree.ts';
 import { ColdMarks } from './cold-marks.ts';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { definePrimitive } from '../../../../src/protocols/coordination/primitives/primitive.ts';
 import { byName, byPrefix, handleByName } from '../../../../src/protocols/coordination/primitives/scope-rules.ts';
-import { defineRefusals } from '../../../../src/protocols/store/client/refusals.ts';
+import { defineRefusals } from '../../../../src/protocols/store/client/answers.ts';
 
 interface Notes {
   read(name: string, options?: { readonly scope?: 'zone' }): Promise<string>;

@@ -1,6 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { DiskPace, maxBlockingBytes } from '../../../../src/protocols/pbft/driver/disk-pace.ts';
-import { openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { DiskPace, maxBlockingBytes, openLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
 
 /** Returns for how long these writes block, each. */

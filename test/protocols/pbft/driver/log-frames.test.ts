@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { recode } from '../../../../src/node/files/recode.ts';
 import { headerBytes, readLog } from '../../../../src/protocols/pbft/driver/log-frames.ts';
-import { LogWriter } from '../../../../src/protocols/pbft/driver/log-writer.ts';
+import { LogWriter } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../../../src/protocols/pbft/effects.ts';
 import { Cipher } from '../../../../src/storage/encryption/cipher.ts';
 import { CrashingFiles } from './crashing-files.ts';

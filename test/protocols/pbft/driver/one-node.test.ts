@@ -4,8 +4,8 @@ import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 import { ReplicaDriver } from '../../../../src/protocols/pbft/driver/replica-driver.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
+import { isEncoded, type Packet } from '../../../../src/protocols/pbft/encoding.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
-import { isEncoded, type Packet } from '../../../../src/protocols/pbft/packets.ts';
 import { createReplica } from '../../../../src/protocols/pbft/state.ts';
 import { ManualClock } from '../../../manual-clock.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import { WakeBatches } from '../../../../src/protocols/pbft/driver/wake-batches.ts';
+import { WakeBatches } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 
 /** Lets a crowd get ten replies. Returns the commands of each request after the last one. */
 function requestsOf(callers: number, callerMs: number, validators = ['other']) {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sizeOf } from '../../../../src/protocols/pbft/packets.ts';
+import { sizeOf } from '../../../../src/protocols/pbft/encoding.ts';
 import { CopyProgress } from '../../../../src/protocols/store/group/state/copy-progress.ts';
 import { FlowControl } from '../../../../src/protocols/store/group/state/flow-control.ts';
 import { ManualClock } from '../local-store.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Deadlines } from '../../../../src/protocols/store/machine/deadlines.ts';
+import { Deadlines } from '../../../../src/protocols/store/machine/memory-machine.ts';
 
 describe('deadlines', () => {
   test('come in the order of time, reducer and key, however they were wished for', () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { afterAll, decodeKey, encodeKey } from '../../../../src/protocols/store/machine/keys.ts';
+import { afterAll, decodeKey, encodeKey } from '../../../../src/protocols/store/machine/tables.ts';
 
 const text = fc.string({
   unit: fc.constantFrom('\0', '\x01', '\x02', ' ', "'", '~', 'a', 'b', '\uffff', '😀'),

@@ -55,7 +55,7 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
 it('the code that validators run has no sentence, except in errors that it throws', () => {
   const folder = join(import.meta.dirname, '../../../../src');
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((file) => /^(protocols.coordination|agents.workflows.journal).*\.ts$/.test(file))
+    .filter((file) => /^(protocols.(coordination|store)|work.workflows.journal).*\.ts$/.test(file))
     .map((file) => ({ file, code: readFileSync(join(folder, file), 'utf8') }))
     .filter(({ code }) => /implements Reducer|\b(refused|tooMany)\('/.test(code))
     // It also checks the application's definition. The test above covers its refusals.

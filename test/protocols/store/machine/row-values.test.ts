@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, test } from 'vitest';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
-import { encodedRow, heldRow, markIn, valueIn } from '../../../../src/protocols/store/machine/row-values.ts';
 import { schemaFor } from '../../../../src/protocols/store/machine/shapes.ts';
+import { encodedRow, heldRow, markIn, valueIn } from '../../../../src/protocols/store/machine/tables.ts';
 import type { DeferredValue } from '../../../../src/storage/tree/page.ts';
 
 const edges = [24, 2 ** 8, 2 ** 16, 2 ** 32].flatMap((n) => [n - 1, n, -n, -n - 1]);

@@ -29,7 +29,7 @@ import {
 } from '../../../store/store.ts';
 import { accepted } from './refusals.ts';
 
-interface Session {
+interface NameLease {
   readonly number: number;
   readonly lease: KeptLease;
 }
@@ -81,7 +81,7 @@ export class NameClaims {
   readonly #open = new Set<AgentId>();
   #nonce: string;
   #attempts = 0;
-  #session: Session | undefined;
+  #session: NameLease | undefined;
   readonly #stopping = new AbortController();
 
   constructor(store: Store) {

@@ -86,7 +86,7 @@ export type NameQuery = v.InferOutput<typeof nameQuery>;
 type Claim = NameCommand & { kind: 'names.claim' };
 type Release = NameCommand & { kind: 'names.release' };
 
-interface Session {
+interface NameHolder {
   readonly number: number;
   readonly node: NodeId;
   readonly nonce: string;
@@ -99,7 +99,7 @@ interface Session {
 }
 
 interface Grant {
-  readonly session: Session;
+  readonly session: NameHolder;
   readonly token: number;
   readonly grantedAt: number;
   readonly attempt: number;
@@ -111,8 +111,8 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly commands = nameCommand;
   readonly queries = nameQuery;
   readonly renewal = 'names.renew';
-  readonly #sessions = new Map<number, Session>();
-  readonly #ofNode = new Map<NodeId, Session>();
+  readonly #sessions = new Map<number, NameHolder>();
+  readonly #ofNode = new Map<NodeId, NameHolder>();
   readonly #grants = new Map<string, Grant>();
 
   apply(command: NameCommand, context: CommandContext): Answer {
@@ -208,20 +208,20 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     if (before === undefined && context.isFull) return full(context);
     if (before !== undefined) this.#end(before, context);
     const { nonce, leaseMs } = command;
-    const session: Session = { number: context.nextToken(), node, nonce, leaseMs, until: 0, names: new Set() };
+    const session: NameHolder = { number: context.nextToken(), node, nonce, leaseMs, until: 0, names: new Set() };
     this.#sessions.set(session.number, session);
     this.#ofNode.set(node, session);
     this.#renew(session, context);
     return done(session.number);
   }
 
-  #renew(session: Session, context: Context): void {
+  #renew(session: NameHolder, context: Context): void {
     session.until = context.time + session.leaseMs;
     session.reporters = undefined;
     context.schedule(String(session.number), session.until);
   }
 
-  #claim(session: Session, { id: name, attempt }: Claim, context: Context): Answer {
+  #claim(session: NameHolder, { id: name, attempt }: Claim, context: Context): Answer {
     const owned = this.#grants.get(name);
     if (owned !== undefined && owned.session !== session) {
       return refused('ALREADY_REGISTERED', { id: name, node: owned.session.node, token: owned.token });
@@ -243,13 +243,13 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   }
 
   /** Releases a name only if the token matches, so a release that a later claim overtook frees nothing. */
-  #release(session: Session, { id: name, token }: Release): boolean {
+  #release(session: NameHolder, { id: name, token }: Release): boolean {
     const owned = this.#grants.get(name);
     if (owned?.session !== session || owned.token !== token) return false;
     return session.names.delete(name) && this.#grants.delete(name);
   }
 
-  #end(session: Session, context: Context): void {
+  #end(session: NameHolder, context: Context): void {
     for (const name of session.names) this.#grants.delete(name);
     this.#sessions.delete(session.number);
     this.#ofNode.delete(session.node);

@@ -6,18 +6,18 @@
  */
 
 import type { Clock, Timer } from '../../../../base/runtime/clock.ts';
-import { bytesOf, type Packet, sizeOf } from '../../../pbft/packets.ts';
-import type { MachineValues } from '../../machine/value-counts.ts';
+import { bytesOf, type Packet, sizeOf } from '../../../pbft/encoding.ts';
+import type { MachineValues } from '../../machine/row-store.ts';
 
 /** The delay doubles at most once in a step. The longest is far below the timeouts of commands and leases. */
 const leastDelayMs = 250;
 const mostDelayMs = 500;
 const stepMs = 1_000;
-/** It halves only after the copy has gained for this long, or the writes would win back what they have lost. */
+/** The delay halves only after the copy has gained for this long. Otherwise the writes would outpace it again. */
 const easeMs = 10_000;
 /** The delay ends by itself if nobody reports on the copy for this long. */
 const lapseMs = 3_000;
-/** More than this is passed on at once. */
+/** When the delayed requests exceed this size, they are all passed on at once. */
 const maxHeldBytes = 16 << 20;
 const bytesPerRequest = 256;
 

@@ -9,7 +9,7 @@ import type { Clock } from '../../../../base/runtime/clock.ts';
 import { eraseAfterMs } from '../../../../storage/erasure.ts';
 import { keepRepliesMs } from '../../../pbft/sessions.ts';
 
-/** What is worth an early checkpoint. The pages tell rows from large values, whose space returns without one. */
+/** An early checkpoint must free this much. Pages count too, because large values are freed without a checkpoint. */
 const leastBytes = 1 << 20;
 const leastPages = 32;
 /** How long other commands have to reach the checkpoint, in milliseconds. */
@@ -17,11 +17,11 @@ const waitMs = 5_000;
 
 export interface ReclaimerParts {
   readonly clock: Clock;
-  /** Batches between checkpoints. */
+  /** The number of batches between checkpoints. */
   readonly interval: number;
-  /** The pages that only checkpoints have. */
+  /** Returns the number of pages that only checkpoints still refer to. */
   readonly deadPages: () => number;
-  /** How many validators tick before this one. Infinity if it is none. */
+  /** Returns how many validators tick before this node, or Infinity if it is not a validator. */
   readonly rank: () => number;
   readonly tick: () => Promise<unknown>;
   readonly onError: (error: unknown, where: string) => void;
@@ -34,7 +34,7 @@ export class Reclaimer {
   #mostBytes = Number.POSITIVE_INFINITY;
   /** The agreed time of the last change. */
   #changedAt = Number.NEGATIVE_INFINITY;
-  // On the monotonic clock.
+  // The next three times are on the monotonic clock.
   #dueAt = Number.POSITIVE_INFINITY;
   #wastefulSince = Number.POSITIVE_INFINITY;
   #tickedAt = Number.NEGATIVE_INFINITY;
@@ -45,7 +45,7 @@ export class Reclaimer {
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
   }
 
-  /** Call it at the start, and after each batch. One that only advanced the time is no change, so the ticks end. */
+  /** Plans the ticks, at the start and after each batch. A batch that only advances time is no change, so ticks end. */
   onExecuted(
     { seq, time }: { readonly seq: number; readonly time: number },
     usedBytes: number,
@@ -83,7 +83,7 @@ export class Reclaimer {
     try {
       for (let ticks = 0; this.#wantedAt <= clock.now() && ticks < interval; ticks++) await tick();
     } catch (error) {
-      // Without a quorum there is no checkpoint. It is tried again.
+      // Without a quorum there is no checkpoint. The next alarm tries again.
       if (!(error instanceof QuorateError)) onError(error, 'removing deleted rows from the disk');
     }
     this.#isTicking = false;

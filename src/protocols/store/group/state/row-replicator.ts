@@ -31,7 +31,7 @@ export interface RowReplicatorParts {
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Above this, execution and copying wait for the disk. */
+/** While more bytes than this are queued, execution and copying wait for the disk. */
 const maxQueuedBytes = 16 << 20;
 /** The pages that are requested together, and how many such requests run at once. */
 const fetchPages = 256;
@@ -61,7 +61,7 @@ export class RowReplicator implements CheckpointStore {
   readonly #scrubbing: Alarm;
   /** The roots that are whole in the store, and must stay so. */
   #held: Held[];
-  /** It lasts over all attempts to reach the group. Nothing is deleted meanwhile. */
+  /** The copy in progress, which lasts over all attempts to reach the group. No page is deleted meanwhile. */
   #copy: { readonly copier: TreeCopier; seq: number } | undefined;
   #pinned: Hash | undefined;
   #isDamaged = false;
@@ -105,7 +105,7 @@ export class RowReplicator implements CheckpointStore {
     return this.#copy?.copier.copied.bytes ?? 0;
   }
 
-  /** The pages that only checkpoints have. */
+  /** The number of pages that only checkpoints still refer to. */
   get deadPages(): number {
     return this.#collector.deadPages;
   }
@@ -158,7 +158,7 @@ export class RowReplicator implements CheckpointStore {
     const now = this.#parts.clock.now();
     if (root !== undefined && !this.#isRunning) this.#held.push({ seq, root });
     for (const held of this.#held) if (held.seq < seq) held.replacedAt ??= now;
-    // The replica got there by executing.
+    // The replica has reached the sequence of the copy by executing, so the copy is not needed.
     if (this.#copy !== undefined && this.#copy.seq <= seq) this.#copy = undefined;
     if (this.#isRunning) this.#collecting.setBy(now + gatherMs);
   }
@@ -197,7 +197,7 @@ export class RowReplicator implements CheckpointStore {
         const hashes = copier.wanted(fetchPages);
         if (hashes.length > 0) {
           const one: Promise<void> = fetchSome(hashes).then(() => void running.delete(one));
-          // The race below reports its failure. That may come after other waits.
+          // The race below reports a failed fetch, but perhaps only after other waits.
           void whenSettled(one);
           running.add(one);
         }

@@ -19,17 +19,17 @@ export interface Health extends Progress {
   readonly epoch: number;
 }
 
-export interface SessionParts {
+export interface GroupClientParts {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
   readonly machine: CoordinationMachine;
-  /** As in `ClientDriver`. */
+  /** Runs a function after the current turn of the event loop. */
   readonly defer: ((run: () => void) => void) | undefined;
   readonly onGroup: (group: Group) => void;
 }
 
-export class GroupSession {
-  readonly client: ClientDriver;
+export class GroupClient {
+  readonly driver: ClientDriver;
   readonly events: EventFeed;
   readonly #definition: GroupDefinition;
   readonly #tools: GroupTools;
@@ -39,7 +39,7 @@ export class GroupSession {
   readonly #changes = new Map<number, CheckpointProof>();
   #succession: Uint8Array | undefined;
 
-  constructor(parts: SessionParts) {
+  constructor(parts: GroupClientParts) {
     const { tools, definition, defer } = parts;
     const { sign, clock, verifier, traffic, nameOf, ownFailure } = tools;
     const self = tools.identity.id;
@@ -48,7 +48,7 @@ export class GroupSession {
     this.#tools = tools;
     // This replica never runs. It only provides the context that all nodes derive from the founding state.
     const { context } = createReplica({ self, sign, name, founders, parameters, application: parts.machine });
-    this.client = new ClientDriver({
+    this.driver = new ClientDriver({
       self,
       sign,
       context,
@@ -74,15 +74,15 @@ export class GroupSession {
 
   /** Reads the state. With `mayOrder`, a query that finds no quorum is ordered. Without it, the answer may be stale. */
   query(query: Uint8Array, mayOrder: boolean, options: ClientRequestOptions): Promise<Uint8Array> {
-    return this.client.read(query, mayOrder ? orderedRead(query) : undefined, options);
+    return this.driver.read(query, mayOrder ? orderedRead(query) : undefined, options);
   }
 
   certify(query: Uint8Array, options: ClientRequestOptions): Promise<Certificate> {
-    return this.#certifier.certify(this.#definition, () => this.client.group, query, options);
+    return this.#certifier.certify(this.#definition, () => this.driver.group, query, options);
   }
 
   async health(options: ClientRequestOptions): Promise<ReadonlyMap<NodeId, Health | undefined>> {
-    const { group } = this.client;
+    const { group } = this.driver;
     const { answers } = await this.#health.put(
       group.validators,
       (id) => this.#tools.traffic.broadcastFrame(group, { type: 'health', id }),
@@ -93,7 +93,7 @@ export class GroupSession {
   }
 
   onFrame(from: NodeId, frame: GroupFrame): void {
-    const { epoch } = this.client.group;
+    const { epoch } = this.driver.group;
     // The validators have changed. The answer to this status is the proof.
     if ('epoch' in frame && frame.epoch > epoch) this.#tools.traffic.send(from, encodeMessage(emptyStatus(epoch)));
     if (frame.type === 'certified') this.#certifier.onCertified(from, frame);
@@ -104,7 +104,7 @@ export class GroupSession {
   }
 
   stop(): void {
-    this.client.stop();
+    this.driver.stop();
     this.events.stop();
   }
 
