@@ -33,24 +33,25 @@ export const pinned = {
     'test/mesh/messaging.test.ts',
     'test/process/cluster-workers.test.ts',
     'test/simulation/agents/mistakes.test.ts',
-    'test/{client/patience,contract/agents,contract/workflows,deprecated/aliases,testing/simulated-mesh}.test.ts',
+    'test/contract/{agents,workflows}.test.ts',
   ],
   slow: [
     'test/**/stored-{log,rows,files,releases.slow}.test.ts',
-    'test/releases/rolling-upgrade.test.ts',
+    'test/releases/{rolling-upgrade,calls}.test.ts',
+    'test/{react/hooks,storage/objects/s3-store}.slow.test.ts',
     'test/deprecated/released-surface.test.ts',
-    'test/process/{cli,workflows}.test.ts',
+    'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',
     'test/simulation/{whole-mesh,pbft/simulation}.test.ts',
   ],
 };
 
-/** These files take minutes, or install packages or earlier releases, a cost that a cache hides from the records. */
+/** These files take long, or install packages or earlier releases, a cost that a cache hides from the records. */
 const onlyForRelease = [
   'test/releases/**/*.test.ts',
   'test/simulation/{operations/operations,hybrid/reconnect}.test.ts',
   'test/process/{repo,runtimes,templates}.test.ts',
-  'test/integrations/http/schemathesis.slow.test.ts',
+  'test/**/*.slow.test.ts',
 ];
 
 export interface Budget {
@@ -63,8 +64,8 @@ export interface Budget {
 export const budgets = {
   quick: { seconds: 60, assumed: Infinity },
   unit: { seconds: 500, assumed: 2 },
-  simulation: { seconds: 600, assumed: 8 },
-  system: { seconds: 400, assumed: 4 },
+  simulation: { seconds: 700, assumed: 7 },
+  system: { seconds: 280, assumed: 4 },
 } satisfies Record<string, Budget>;
 
 /** Returns the files that match, as paths from the root of the project. */
@@ -73,9 +74,11 @@ export const find = (patterns: readonly string[]): string[] =>
 
 export const contains = (file: string, text: RegExp): boolean => text.test(readFileSync(join(root, file), 'utf8'));
 
+const areaOf = (file: string): string | undefined => /^test\/(protocols\/)?[^/]+/.exec(file)?.[0];
+
 function kindOf(file: string): 'unit' | 'simulation' | 'system' {
   if (file.startsWith('test/simulation/')) return 'simulation';
-  return /^test\/(adversary|mesh|network|process|p2p\/libp2p)\/|\.slow\.test\.ts$/.test(file) ? 'system' : 'unit';
+  return /^test\/(adversary|mesh|network|process|p2p\/libp2p)\//.test(file) ? 'system' : 'unit';
 }
 
 /** Returns the cheapest files that fit the budget together. Files of equal cost are taken in the given order. */
@@ -104,8 +107,10 @@ export function testFiles(wanted?: typeof tier): string[] {
   const units = open.filter(
     (file) => kindOf(file) === 'unit' && !contains(file, /node:child_process|cross-spawn|\/releases\//),
   );
-  const quick = cheapest(units, budgets.quick);
+  const areas = [...Map.groupBy(units, areaOf).values()];
+  const oneOfEach = areas.flatMap((files) => cheapest(files, budgets.quick).slice(0, 1));
+  const quick = new Set([...oneOfEach, ...cheapest(units, budgets.quick)]);
   if (wanted === 'quick') return [...find(pinned.quick), ...quick].sort();
-  const byKind = Map.groupBy(new Set(open).difference(new Set(quick)), kindOf);
+  const byKind = Map.groupBy(new Set(open).difference(quick), kindOf);
   return [...find(pinned.slow), ...[...byKind].flatMap(([kind, files]) => cheapest(files, budgets[kind]))].sort();
 }
