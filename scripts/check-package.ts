@@ -27,7 +27,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { describeVersion, formats, oldestNode } from '../src/base/version.ts';
 import { withoutSlowness } from '../test/slowness.ts';
-import { filesReachedBy, unreachedDeclarations } from './declarations.ts';
+import { unreachedDeclarations } from './declarations.ts';
 
 const root = join(import.meta.dirname, '..');
 const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
@@ -127,9 +127,13 @@ step('has only the declarations that an entry point reaches, each with its map',
   }
 });
 
-step('the types of `quorate` do not lead to valibot', () => {
-  if (filesReachedBy([manifest.exports['.'].types], installed).some((file) => /node_modules.valibot/.test(file)))
-    throw new Error('A public type comes from a file that exports a schema. Find it with `tsc --explainFiles`.');
+/** These files export schemas beside their public types. */
+const withSchemas = ['dist/integrations/http/options.d.ts', 'dist/storage/encryption/keys.d.ts'];
+step('no further declaration imports valibot', () => {
+  for (const file of filesOf(installed).filter((name) => name.endsWith('.d.ts') && !withSchemas.includes(name))) {
+    if (/['"]valibot['"]/.test(readFileSync(join(installed, file), 'utf8')))
+      throw new Error(`${file} imports valibot. Find the public type that leads there with \`tsc --explainFiles\`.`);
+  }
 });
 
 /** Runs a program in an application. Warnings are a fault too: a user can do nothing about them. */

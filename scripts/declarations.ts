@@ -7,7 +7,7 @@ import manifest from '../package.json' with { type: 'json' };
 const PATH = `${join(import.meta.dirname, '../node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
 
 /** Returns the paths of all files that the compiler reads for these declarations of the package at `cwd`. */
-export function filesReachedBy(entries: readonly string[], cwd: string): string[] {
+function filesReachedBy(entries: readonly string[], cwd: string): string[] {
   const command = `tsc --ignoreConfig --listFilesOnly --module nodenext ${entries.join(' ')}`;
   const listed = execSync(command, { cwd, env: { ...process.env, PATH }, encoding: 'utf8' });
   return listed
