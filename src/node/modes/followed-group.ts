@@ -121,7 +121,7 @@ export class FollowedGroup<Custom> {
     };
     this.#store = storeFor(assembly, ordering, host, this.#nameOf, locate, {
       checkReach,
-      group: () => ordering.currentSession,
+      group: () => ordering.currentClient,
       requireWritable: (within) => ordering.requireWritable(within),
     });
     this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#store);

@@ -228,7 +228,7 @@ export class GroupOrdering implements Ordering {
   }
 
   /** The client that calls use now. Undefined while they would wait for a group. */
-  get currentSession(): GroupClient | undefined {
+  get currentClient(): GroupClient | undefined {
     return this.#isLeaving ? undefined : this.#client;
   }
 
@@ -322,7 +322,7 @@ export class GroupOrdering implements Ordering {
   #callNow({ signal, timeoutMs = this.#parts.options.timeoutMs }: OrderingOptions): Call | undefined {
     signal?.throwIfAborted();
     this.#stopping.signal.throwIfAborted();
-    const client = this.currentSession;
+    const client = this.currentClient;
     return client && { client, signal, timeoutMs: Math.max(1, timeoutMs) };
   }
 

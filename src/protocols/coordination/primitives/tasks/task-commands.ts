@@ -1,6 +1,7 @@
 /** The commands that change one task: those of its holder, and those that any node may send. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { backoffDelay } from '../../../../base/runtime/backoff.ts';
 import { type Answer, done, renewed } from '../../../store/declare.ts';
 import { startOver } from './adding.ts';
 import { type CommandOf, type Holder, maxBackoffMs } from './commands.ts';
@@ -74,7 +75,7 @@ function failAttempt(store: TaskStore, task: Task, command: CommandOf<'fail'>, n
   }
   const backoffMs =
     pauseMs === undefined
-      ? Math.min(maxBackoffMs, task.backoffMs * 2 ** (failures - 1))
+      ? backoffDelay(failures - 1, task.backoffMs, maxBackoffMs)
       : Math.max(pauseMs, task.backoffMs);
   store.dropRemark(task, 'question');
   requeue(store, task, {

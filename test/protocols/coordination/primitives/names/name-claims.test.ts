@@ -1,12 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { createIdentity } from '../../../../../src/base/identity/identity.ts';
+import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { NameClaims } from '../../../../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import type { Store } from '../../../../../src/protocols/store/store.ts';
 import { localNode, SharedOrder, settle } from '../../../store/local-store.ts';
 
+/** Sessions need a machine with rows, which it has only with a reducer on rows. */
+const reducers = () => [new NamesReducer(), new GrantReducer()];
+
 function subject() {
-  const shared = new SharedOrder([new NamesReducer()]);
+  const shared = new SharedOrder(reducers());
   const [one, two] = [shared.node(), shared.node()] as [Store, Store];
   return { shared, one, two, a: new NameClaims(one), b: new NameClaims(two) };
 }
@@ -87,7 +91,7 @@ describe('a name', () => {
   });
 
   test('can be claimed anew by a process that came back with the same key, and the old one is done', async () => {
-    const shared = new SharedOrder([new NamesReducer()]);
+    const shared = new SharedOrder(reducers());
     const identity = createIdentity();
     const old = await new NameClaims(shared.node(identity)).claim('billing');
     const again = new NameClaims(shared.node(identity));
@@ -164,7 +168,7 @@ test('a node without names costs nothing', async () => {
 });
 
 test('alone in a process it is the same', async () => {
-  const node = localNode([new NamesReducer()]);
+  const node = localNode(reducers());
   const names = new NameClaims(node.store);
   const claim = await names.claim('billing');
   await node.clock.advance(120_000);
