@@ -37,7 +37,7 @@ export interface StuckReason {
   readonly was: string;
   /** The name of this call in the code. */
   readonly is?: string | undefined;
-  /** The crash count of this call. Only journals that an earlier release stored have it. */
+  /** The crash count of this call. It is read from stored journals, and never written. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
   readonly cause?: Cause;
