@@ -61,7 +61,7 @@ export interface Budget {
 }
 
 /** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
-export const budgets = {
+const budgets = {
   quick: { seconds: 60, assumed: Infinity },
   unit: { seconds: 500, assumed: 2 },
   simulation: { seconds: 700, assumed: 7 },
