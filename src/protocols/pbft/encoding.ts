@@ -89,7 +89,7 @@ export function requestBytes(body: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 /** Decodes a request and its signed part. Returns undefined if it is not valid. */
-export function decodeRequest(
+function decodeRequest(
   bytes: Uint8Array,
   limits: GroupParameters,
 ): { readonly request: Request; readonly body: Uint8Array } | undefined {

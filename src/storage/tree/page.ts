@@ -53,11 +53,11 @@ export type Page = Leaf | Branch;
 /** A changed page, or the hash of a stored one. */
 export type Child = Page | Hash;
 
-export const hashBytes = 32;
+const hashBytes = 32;
 const maxLevel = 64;
 /** This limit is far above any real key. It bounds the memory that shared prefixes can unfold to. */
 export const maxKeyLength = 8192;
-export const maxKeys = 128;
+const maxKeys = 128;
 
 export const isLeaf = (page: Page): page is Leaf => page.children === undefined;
 
@@ -69,11 +69,11 @@ export function newBranch(level: number, keys: string[], children: Child[]): Bra
   return measured({ level, keys, size: 0, touched: 0, found: 0, children });
 }
 
-export const entrySize = (page: Page, index: number): number =>
+const entrySize = (page: Page, index: number): number =>
   (page.keys[index] as string).length + (isLeaf(page) ? valueLengthAt(page, index) : hashBytes);
 
 /** Sets the size of a page. */
-export function measured<P extends Page>(page: P): P {
+function measured<P extends Page>(page: P): P {
   let size = isLeaf(page) ? 0 : hashBytes;
   for (let i = 0; i < page.keys.length; i++) size += entrySize(page, i);
   page.size = size;
@@ -100,14 +100,14 @@ function numberAt(bytes: Uint8Array, offset: number): number {
   }
 }
 
-export function sharedLength(a: string, b: string): number {
+function sharedLength(a: string, b: string): number {
   const most = Math.min(a.length, b.length);
   let length = 0;
   while (length < most && a.charCodeAt(length) === b.charCodeAt(length)) length++;
   return length;
 }
 
-export function valueLengthAt(leaf: Leaf, index: number): number {
+function valueLengthAt(leaf: Leaf, index: number): number {
   const value = leaf.values[index] as RowValue | number;
   return typeof value === 'number' ? numberAt(leaf.bytes, value) : value.length;
 }
