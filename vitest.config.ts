@@ -26,8 +26,8 @@ export default defineConfig({
       QUORATE_CHECK: '',
       // The processes that tests start take half as long to load the sources.
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
-      // No test needs them, and each process would take a tenth longer to start.
-      NODE_EXTRA_CA_CERTS: '',
+      // Extra certificates slow the start of each process by a tenth. Only tests that install packages need them.
+      ...((tier === 'quick' || tier === 'slow') && { NODE_EXTRA_CA_CERTS: '' }),
       // Mastra would report its use, and fetch lists of models.
       MASTRA_TELEMETRY_DISABLED: '1',
       MASTRA_OFFLINE: '1',
