@@ -39,6 +39,8 @@ export const pinned = {
     'test/**/stored-{log,rows,files,releases.slow}.test.ts',
     'test/releases/{rolling-upgrade,calls}.test.ts',
     'test/{react/hooks,storage/objects/s3-store}.slow.test.ts',
+    'test/releases/{conformance,guides,templates}.test.ts',
+    'test/mesh/restore-archive.test.ts',
     'test/deprecated/released-surface.test.ts',
     'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',

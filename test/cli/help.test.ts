@@ -28,8 +28,8 @@ test.each([
   ['NOT_DELIVERED', 'messaging/outcome', 'NotDeliveredReason'],
   ['REJECTED', 'messaging/outcome', 'RejectedReason'],
   ['UNKNOWN_OUTCOME', 'messaging/outcome', 'UnknownReason'],
-  ['GRANT_LOST', 'coordination/client/lease', 'LossReason'],
-  ['CERTIFICATE_INVALID', 'coordination/certificates/verify', 'CertificateProblem'],
+  ['GRANT_LOST', 'store/client/session', 'LossReason'],
+  ['CERTIFICATE_INVALID', 'store/certificates/verify', 'CertificateProblem'],
 ])('lists the reasons of %s', async (code, file, type) => {
   const [union = ''] = new RegExp(`export type ${type} =.*?';`, 's').exec(read(`src/protocols/${file}.ts`)) ?? [];
   const reasons = union.match(/(?<=[=|] ')[\w-]+/g) ?? [];

@@ -8,7 +8,11 @@ const unavailable = { code: 'ARCHIVE_UNAVAILABLE' };
 
 async function start(validators = 1) {
   const errors: string[] = [];
-  const logger = { debug() {}, info() {}, warn() {}, error: (line: string) => void errors.push(line) };
+  const error = (line: string): void => {
+    // A validator that stops during the outage rightly says what it could not archive.
+    if (!(line.startsWith('This node has stopped, and the archive') && mesh.store.down)) errors.push(line);
+  };
+  const logger = { debug() {}, info() {}, warn() {}, error };
   const mesh = await archivedMesh({ nodes: [{ logger }, { logger }, { logger }], validators }, { coldAfterMs: 5_000 });
   onTestFinished(async () => {
     await mesh[Symbol.asyncDispose]();
