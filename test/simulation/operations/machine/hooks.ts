@@ -13,6 +13,7 @@ const formerNames = new Map([
   ['src/base/runtime/clock.ts', 'src/clock.ts'],
   ['src/migrate/format-machine.ts', 'src/protocols/coordination/primitives/state-machines/format-machine.ts'],
   ['src/node/site/on-site.ts', 'src/composition/on-site.ts'],
+  ['src/protocols/store/machine/limits.ts', 'src/protocols/coordination/machine/limits.ts'],
   ['src/storage/file-lock.ts', 'src/file-lock.ts'],
 ]);
 
