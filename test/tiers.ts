@@ -41,6 +41,7 @@ export const pinned = {
     'test/{react/hooks,storage/objects/s3-store}.slow.test.ts',
     'test/releases/{conformance,guides,templates}.test.ts',
     'test/mesh/restore-archive.test.ts',
+    'test/protocols/pbft/driver/write-ahead-log.test.ts',
     'test/deprecated/released-surface.test.ts',
     'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',
