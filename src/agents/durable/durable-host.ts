@@ -1,10 +1,8 @@
 /** The host's side of durable methods: it passes calls and assigned runs to the runners of this node's agents. */
 
-import { isDeepStrictEqual } from 'node:util';
 import { runIdOf } from '../../base/access/owned-ids.ts';
-import { attempt, whenSettled } from '../../base/catching.ts';
+import { whenSettled } from '../../base/catching.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
@@ -16,7 +14,6 @@ import { durableCodeOf, findMethod, hasDurableMethods } from '../../protocols/me
 import { handlerFailed, rejected, unknownOutcome } from '../../protocols/messaging/outcome.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import { encodeInput, newId, type Sent } from '../../protocols/store/store.ts';
-import type { Flow, StepContext } from '../../work/workflows/calls.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
 import { notOwner } from '../../work/workflows/failures.ts';
 import { accepted } from '../../work/workflows/journal/refusals.ts';
@@ -26,6 +23,7 @@ import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
 import type { KindConfig } from '../kind-options.ts';
 import { type Commit, type Draft, drafts, type Memory } from '../memory.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
+import { withCheckedSteps } from './checked-steps.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -274,26 +272,4 @@ export class AgentRunner {
       accepted(await worker.store.client.submit({ kind: 'journal.drop', agent: record.id }));
     });
   }
-}
-
-/**
- * A step sees a frozen state, but may hold a reference into the draft from before. A replay would lose what it changes
- * there. That is only logged, because the method's own code could have made the change by such a reference too.
- */
-function withCheckedSteps(flow: Flow, draft: Draft, execution: Execution): Flow {
-  const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);
-  const progress = (): number => draft.uses + execution.delivered;
-  const checked = (name: string, work: (context: StepContext) => unknown) => async (context: StepContext) => {
-    const [before, began] = [copy(), progress()];
-    const result = await work(context);
-    if (progress() === began && !isDeepStrictEqual(before, copy())) {
-      const text = `Step '${name}' seems to have changed the state of its agent. A replay skips the step, and loses that. Return its result, and make the change after the step.`;
-      execution.warn(new QuorateError('NOT_PERMITTED', text, { reason: 'called-in-step' }));
-    }
-    return result;
-  };
-  const { step } = flow;
-  flow.step = (name, work, options) =>
-    step(name, draft.state && typeof work === 'function' ? (checked(name, work) as typeof work) : work, options);
-  return flow;
 }
