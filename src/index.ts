@@ -30,6 +30,7 @@
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type {
   AgentContext,
+  AgentDefinition,
   AgentDetails,
   AgentError,
   AgentFactory,
@@ -39,6 +40,7 @@ export type {
   AnyApi,
   DeleteAgentOptions,
   FailedAgent,
+  HostOptions,
   InspectOptions,
   KeyedAgent,
   KeyRange,
@@ -49,6 +51,14 @@ export type {
   StartOptions,
 } from './agents/agents.ts';
 export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
+export { defineAgent } from './agents/definition/define-agent.ts';
+export type {
+  ActionContext,
+  DefineAgentOptions,
+  Frozen,
+  LocalContext,
+  QueryContext,
+} from './agents/definition/definition.ts';
 export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
 export type { AgentList, AgentLists } from './agents/lists/lists.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';

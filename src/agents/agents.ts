@@ -222,6 +222,37 @@ export interface AgentKindOptions<State = Value, View = unknown>
   readonly merge?: (state: State | undefined, other: State) => State;
 }
 
+/** A definition has its options under this key, which all copies of this library share. */
+export const definitionMark: unique symbol = Symbol.for('quorate.agent');
+
+/** A kind of agents as a value, made by `defineAgent`. It belongs to no mesh until `agents.host` gets it. */
+export interface AgentDefinition<Api = unknown, View = unknown> {
+  readonly name: string;
+  /** `types` exists only for the compiler. */
+  readonly [definitionMark]: { readonly types?: { readonly api: Api; readonly view: View } };
+}
+
+/** How a process runs the agents of a definition. `concurrency` and `mailboxSize` apply to queries. */
+export interface HostOptions
+  extends Pick<
+    AgentKindOptions,
+    | 'replace'
+    | 'placement'
+    | 'requires'
+    | 'capabilities'
+    | 'version'
+    | 'custom'
+    | 'timeoutMs'
+    | 'startTimeoutMs'
+    | 'stopTimeoutMs'
+    | 'maxFailures'
+    | 'concurrency'
+    | 'mailboxSize'
+  > {
+  /** An agent falls asleep after this many milliseconds without work. Its next message wakes it. Default 30,000. */
+  readonly idleMs?: number;
+}
+
 export interface StartOptions {
   /** Default: `KIND-` followed by eight random characters. */
   readonly id?: AgentId;
@@ -358,7 +389,15 @@ export interface FailedAgent {
  */
 export interface Agents {
   /**
-   * Declares that this process can host agents of a kind.
+   * Lets this process run the agents of a definition. `options` override those of the definition.
+   * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind, unless `replace` is set.
+   *
+   * @example
+   * await mesh.agents.host(account).get('ada').topUp(20);
+   */
+  host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View>;
+  /**
+   * Declares that this process can host agents of a kind. Use it for agents that always run, and otherwise `host`.
    * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind, unless `replace` is set.
    *
    * @example
@@ -443,6 +482,13 @@ export interface Agents {
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
   list(): readonly AgentStatus[];
+  /** Returns the agent of a definition for a key. This process need not host it. */
+  get<Api>(definition: AgentDefinition<Api>, key: string): StartedAgent<Api>;
+  /** Returns the agent for a key, typed by a definition that is imported as a type: `get<typeof account>('account', key)`. */
+  get<Definition extends AgentDefinition = never>(
+    kind: [Definition] extends [never] ? never : 0 extends 1 & Definition ? never : string,
+    key: string,
+  ): StartedAgent<Definition extends AgentDefinition<infer Api> ? Api : never>;
   /** Returns the agent for a key, typed by what `define` returns in its host: `get<typeof accounts>('account', key)`. */
   get<Kind extends Pick<AgentKind<unknown>, 'name' | 'get' | 'watch'> = never>(
     kind: [Kind] extends [never] ? never : 0 extends 1 & Kind ? never : string,

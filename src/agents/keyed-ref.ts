@@ -40,7 +40,7 @@ interface Callee {
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
 }
 
-export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId): StartedAgent<Api> =>
+export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, _isDefined = false): StartedAgent<Api> =>
   withId(createRef<Api>(keyedTarget(parts, kind, id), id), id);
 
 export function keyedTarget(parts: RefParts, kind: string, id: AgentId): RefTarget & KeyedMessaging {

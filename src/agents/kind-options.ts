@@ -70,6 +70,13 @@ const ofRegistry = fieldNames.filter((name) => !['kind', 'zone', 'health'].inclu
 const metadata = Object.fromEntries(ofRegistry.map((name) => [name, v.optional(v.unknown())]));
 const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 
+/** The key under which `defineAgent` adds to the options of its kind. Applications cannot set it. */
+export const ofDefinition: unique symbol = Symbol('ofDefinition');
+
+interface DefinitionOptions {
+  readonly [ofDefinition]?: { readonly clients: readonly string[] };
+}
+
 export type KindConfig = ReturnType<typeof kindConfig>;
 
 export interface HostedKind {
@@ -82,8 +89,11 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
   const sleeps = config.idleMs !== undefined;
+  const definition = (options as DefinitionOptions)[ofDefinition];
   return {
     ...config,
+    /** The kind comes from `defineAgent`, so a mistake is an error. Other kinds keep working, with a warning. */
+    isStrict: definition !== undefined,
     initialState: copyPayload(config.initialState),
     merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,

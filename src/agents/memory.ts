@@ -85,6 +85,7 @@ export class Memory {
       () => this.#visible(),
       () => this.#assertWritable(),
     );
+    if (this.#config.isStrict) this.seal();
     return this.#view as Value;
   }
 
@@ -113,7 +114,7 @@ export class Memory {
   /** Freezes the state, so that only drafts can be changed from now on. */
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
-    this.#sealed = this.#encode(freezeAll(this.#state));
+    this.#sealed ??= this.#encode(freezeAll(this.#state));
   }
 
   /** Stores a state that was migrated, so that older code cannot take over a run of this code. */

@@ -19,6 +19,7 @@ import { orderingArguments } from '../protocols/store/store.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
 import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type {
+  AgentDefinition,
   AgentDetails,
   AgentFactory,
   AgentKind,
@@ -27,6 +28,7 @@ import type {
   Agents,
   AnyApi,
   DeleteAgentOptions,
+  HostOptions,
   InspectOptions,
   KeyedAgent,
   KeyedMessaging,
@@ -52,6 +54,7 @@ import {
   stopArguments,
 } from './arguments.ts';
 import type { AgentFeatures, PlainContext } from './context.ts';
+import { isAgentDefinition, kindOf } from './definition/hosting.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
@@ -64,6 +67,7 @@ import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
+import type { KindHosts } from './supervision/kind-hosts.ts';
 import { namedValuesOf } from './supervision/named-values.ts';
 import { type PlacementRequest, Placer } from './supervision/placer.ts';
 import { SpecStore } from './supervision/spec-store.ts';
@@ -108,6 +112,8 @@ export class MeshAgents implements Agents {
   /** What messaging must know of these agents. */
   readonly manager: AgentManager;
   readonly namedValues: () => NamedValue[];
+  /** What the hosts of each kind say about it. */
+  readonly hosts: KindHosts;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
@@ -129,6 +135,7 @@ export class MeshAgents implements Agents {
     const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
     const states = new SavedStates({ ...parts, orderedStates, hosts: specs.hosts, authorsOf });
     this.#states = states;
+    this.hosts = specs.hosts;
     this.namedValues = () => namedValuesOf(specs, states);
     const kinds = this.#kinds;
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
@@ -178,6 +185,10 @@ export class MeshAgents implements Agents {
       whenBack: (id, wait) => supervised.whenBack(id, wait),
       wake: (id) => supervised.wake(id),
     };
+  }
+
+  host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
+    return this.define(...kindOf(definition, this, options)) as AgentKind<unknown> as AgentKind<Api, View>;
   }
 
   define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
@@ -353,11 +364,12 @@ export class MeshAgents implements Agents {
     await (this.#sleep.has(id) ? this.#sleep.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 
-  get<Api = AnyApi>(kind: string, key: string): StartedAgent<Api> {
+  get<Api = AnyApi>(of: string | AgentDefinition<Api>, key: string): StartedAgent<Api> {
+    const kind = isAgentDefinition(of) ? of.name : of;
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
-    return keyedRef<Api>(this.#refs, kind, id);
+    return keyedRef<Api>(this.#refs, kind, id, isAgentDefinition(of));
   }
 
   messagingFor(id: AgentId): KeyedMessaging | undefined {

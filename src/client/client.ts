@@ -1,5 +1,5 @@
 /** The interface of `quorate/client`. It has the names of `Mesh`, wherever that has the thing. */
-import type { AgentKind, AnyApi } from '../agents/agents.ts';
+import type { AgentDefinition, AgentKind, AnyApi } from '../agents/agents.ts';
 import type { Arrived } from '../base/arrived.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
@@ -75,11 +75,14 @@ type Methods<Api> = {
       : never]: Method<Api[Name]>;
 };
 
-/** The methods of an agent. `Of` is the type of what `mesh.agents.define` returns, or an interface of methods. */
-export type ClientAgent<Of = AnyApi> = Methods<Of extends AgentKind<infer Api> ? Api : Of>;
+/** The methods of an agent. `Of` is the type of a definition, of what `agents.define` returns, or of the methods. */
+export type ClientAgent<Of = AnyApi> = Methods<
+  Of extends AgentDefinition<infer Api> ? Api : Of extends AgentKind<infer Api> ? Api : Of
+>;
 
-/** What a kind publishes, if `Of` is the type of one. Otherwise `Of` itself. */
-export type Published<Of> = Of extends AgentKind<infer _, infer View> ? View : Of;
+/** What a kind publishes, if `Of` is the type of a definition or a kind. Otherwise `Of` itself. */
+export type Published<Of> =
+  Of extends AgentDefinition<unknown, infer View> ? View : Of extends AgentKind<infer _, infer View> ? View : Of;
 
 export interface ClientRun<Result = Value> {
   readonly id: string;

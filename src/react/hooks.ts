@@ -44,10 +44,10 @@ export interface AgentView<Of = AnyApi> {
 const states: Source<unknown> = (client, id, signal) => client.agents.watch(id, { signal });
 
 /**
- * Follows what an agent publishes. `Of` is the type of what `mesh.agents.define` returns.
+ * Follows what an agent publishes. `Of` is the type of its definition, or of what `agents.define` returns.
  *
  * @example
- * const { state, call } = useAgent<typeof accounts>('account', 'ada');
+ * const { state, call } = useAgent<typeof account>('account', 'ada');
  */
 export function useAgent<Of = AnyApi>(kind: string, key: string): AgentView<Of> {
   const open = useOpen();

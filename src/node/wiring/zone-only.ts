@@ -52,6 +52,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
     throw new QuorateError('NOT_PERMITTED', message, { name });
   };
   return {
+    host: refuse('define'),
     define: refuse('define'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),

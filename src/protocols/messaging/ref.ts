@@ -8,8 +8,8 @@ import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts'
 
 type RefOptions<Options> = Omit<Options, 'method'>;
 
-/** The arguments of a proxied method. The message is optional if the method has no parameters. */
-type Sent<Message, Options> = unknown extends Message
+/** The arguments of a proxied method. The message is optional if the method can do without one. */
+type Sent<Message, Options> = undefined extends Message
   ? [message?: Message, options?: RefOptions<Options>]
   : [message: Message, options?: RefOptions<Options>];
 

@@ -1,0 +1,132 @@
+/** The types of `defineAgent`. */
+
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { MethodMetadata } from '../../crdt/registry/record.ts';
+import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
+import type { Flow } from '../../work/workflows/calls.ts';
+import type { AgentContext, AgentKindOptions, Agents, HostOptions } from '../agents.ts';
+import type { AgentAlarms } from '../alarms/alarms.ts';
+import type { DurableMethod } from '../durable/durable.ts';
+import type { AgentList } from '../lists/lists.ts';
+
+/** `T`, read-only at every depth. */
+export type Frozen<T> = T extends string | number | bigint | boolean | null | undefined | Date | Uint8Array
+  ? T
+  : T extends ReadonlyMap<infer Key, infer Entry>
+    ? ReadonlyMap<Key, Frozen<Entry>>
+    : T extends object
+      ? { readonly [Name in keyof T]: Frozen<T[Name]> }
+      : T;
+
+interface CommonContext extends Pick<AgentContext, 'id' | 'kind' | 'input' | 'keepAwake'> {
+  /** The key that was given to `get`. The agent's `id` is `KIND/KEY`. */
+  readonly key: string;
+  /** The agents of the mesh. An action calls them inside a step. */
+  readonly agents: Agents;
+}
+
+/** The argument of `local`. `signal` aborts when the agent falls asleep or moves. */
+export interface LocalContext<State>
+  extends CommonContext,
+    Pick<AgentContext, 'lists' | 'alarms' | 'streams' | 'signal'> {
+  readonly state: Frozen<State>;
+}
+
+/** The first argument of an action. */
+export interface ActionContext<State, Local = unknown> extends CommonContext, Pick<AgentContext, 'lists' | 'streams'> {
+  /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
+  readonly state: State;
+  /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
+  readonly flow: Flow;
+  /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
+  readonly alarms: AgentAlarms;
+  /** The subject of the client that called, or the one that a member has stated. */
+  readonly subject: string | undefined;
+  /** What `local` has returned. A replay may get another one, so it must not decide which steps run. */
+  readonly local: Local;
+}
+
+/** The first argument of a query. It shows what the last action has committed. */
+export interface QueryContext<State, Local = unknown> extends CommonContext {
+  readonly state: Frozen<State>;
+  readonly lists: { get<T = unknown>(name: string): Omit<AgentList<T>, 'push' | 'truncate'> };
+  readonly alarms: Pick<AgentAlarms, 'list'>;
+  readonly streams: {
+    get<T = unknown>(name: string): Pick<Stream<T>, 'name' | 'read' | 'items' | 'info'>;
+    list(options?: ListStreamsOptions): AsyncIterable<StreamStatus>;
+  };
+  /** The subject of the client that called, or the one that a member has stated. */
+  readonly subject: string | undefined;
+  /** Aborts when the caller no longer waits. */
+  readonly signal: AbortSignal;
+  /** What `local` has returned. */
+  readonly local: Local;
+}
+
+type Method<Context> = (context: Context, message: never) => unknown;
+
+type MessageOf<Code> = Code extends (context: never, ...rest: infer Rest) => unknown
+  ? Rest extends []
+    ? undefined
+    : Rest[0]
+  : never;
+type ResultOf<Code> = Code extends (...given: never) => infer Result ? Result : never;
+/** The compiler first checks a definition without its functions. Any schema must pass then. */
+type MessageIn<Methods, Name> = Name extends keyof Methods ? MessageOf<Methods[Name]> : unknown;
+
+/** The methods of a definition, as callers see them. */
+export type ApiOf<Actions, Queries> = {
+  [Name in keyof Actions | keyof Queries]: Name extends keyof Actions
+    ? DurableMethod<MessageOf<Actions[Name]>, Awaited<ResultOf<Actions[Name]>>>
+    : (message: MessageOf<Queries[Name & keyof Queries]>) => ResultOf<Queries[Name & keyof Queries]>;
+} & {};
+
+/** The argument of `defineAgent`. `Action` and `Query` are the names of its methods. */
+export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action extends string, Query extends string>
+  extends Omit<HostOptions, 'replace'>,
+    Pick<AgentKindOptions, 'description' | 'stateVersion'> {
+  /** The name of the kind. The ids of its agents are `NAME/KEY`. */
+  readonly name: string;
+  /**
+   * The state of a new agent: a plain object of data. Default `{}`.
+   *
+   * @remarks
+   * An existing agent gets the default of each field that it lacks, also in nested objects, and keeps the fields that
+   * this code does not know. So a deploy can add a field, and can be rolled back.
+   *
+   * A deleted field comes back with its default. So a collection whose entries can be deleted is a `Map`, an array, or
+   * an object that begins empty.
+   */
+  readonly state?: State;
+  /**
+   * Returns what an agent keeps only while it is awake, such as a connection or a cache. It runs at each wake, and the
+   * result's `[Symbol.asyncDispose]` or `[Symbol.dispose]` at each sleep. Write it above the methods, so that they get
+   * its type.
+   */
+  readonly local?: (context: LocalContext<NoInfer<State>>) => Local | Promise<Local>;
+  /**
+   * Methods that change the agent. Each takes its context and at most one message. Calls are stored, run one at a time
+   * in order, and go on elsewhere after a crash. All side effects belong in `flow.step`.
+   */
+  readonly actions?: Actions & Record<Action, Method<ActionContext<State, Local>>>;
+  /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
+  readonly queries?: Queries & Record<Query, Method<QueryContext<State, Local>>>;
+  /**
+   * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
+   * instead. Members of the mesh may call all. Default: none.
+   */
+  readonly clients?: readonly NoInfer<Action | Query>[];
+  /** By method: its description, and a Standard Schema that checks each message before it is stored. Tools show both. */
+  readonly methods?: NoInfer<{
+    readonly [Name in Action | Query]?: Omit<MethodMetadata, 'input'> & {
+      readonly input?: StandardSchemaV1<unknown, MessageIn<Actions, Name> & MessageIn<Queries, Name>>;
+    };
+  }>;
+  /** Returns what watchers may see of the state. Any host may call it without waking the agent. */
+  readonly publish?: (state: NoInfer<State>) => View;
+  /**
+   * Returns a state of the earlier version `from` in today's shape. Needed from `stateVersion` 2 on. A new field needs
+   * neither.
+   */
+  readonly migrate?: (state: never, from: number) => NoInfer<Partial<State>>;
+}

@@ -1,0 +1,109 @@
+/**
+ * Translates a definition into the factory and the options of `agents.define`. A definition holds only what its author
+ * wrote, so the copy of this library that hosts it need not be the one that made it.
+ */
+
+import * as v from 'valibot';
+import { checkCall, invalid } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AgentHandler, CallContext, MethodHandler } from '../../protocols/messaging/messaging.ts';
+import type { Flow } from '../../work/workflows/calls.ts';
+import { inRun } from '../../work/workflows/tenure.ts';
+import {
+  type AgentContext,
+  type AgentDefinition,
+  type AgentKindOptions,
+  type Agents,
+  definitionMark,
+  type HostOptions,
+} from '../agents.ts';
+import type { AgentAlarms } from '../alarms/alarms.ts';
+import { durable } from '../durable/durable.ts';
+import { ofDefinition } from '../kind-options.ts';
+
+type Code = (context: object, message?: unknown) => unknown;
+
+/** The checked options of `defineAgent`. It also has those that go to the kind as they are. */
+export interface Defined {
+  readonly name: string;
+  readonly state: object;
+  readonly local: Code | undefined;
+  readonly actions: Readonly<Record<string, Code>>;
+  readonly queries: Readonly<Record<string, Code>>;
+  readonly clients: readonly string[];
+}
+
+const defaultIdleMs = 30_000;
+
+/** `kindConfig` checks these. */
+const ofKind = v.optional(v.unknown());
+export const hostOptions = {
+  ...{ idleMs: ofKind, timeoutMs: ofKind, startTimeoutMs: ofKind, stopTimeoutMs: ofKind, maxFailures: ofKind },
+  ...{ placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
+  ...{ capabilities: ofKind, version: ofKind, custom: ofKind },
+};
+const hostArguments = v.object({ ...hostOptions, replace: ofKind });
+
+export const isAgentDefinition = (value: unknown): value is AgentDefinition =>
+  typeof value === 'object' && value !== null && definitionMark in value;
+
+const withoutUndefined = (options: object): object =>
+  Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+
+export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKindOptions {
+  const { name: _name, local: _local, actions: _actions, queries: _queries, state, clients, ...options } = defined;
+  const chosen = { idleMs: defaultIdleMs, ...withoutUndefined(options), ...withoutUndefined(overrides) };
+  return { ...chosen, initialState: state, [ofDefinition]: { clients } } as AgentKindOptions;
+}
+
+/** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */
+export function kindOf(
+  definition: AgentDefinition,
+  agents: Agents,
+  options?: HostOptions,
+): [name: string, factory: (context: AgentContext) => Promise<AgentHandler>, options: AgentKindOptions] {
+  if (!isAgentDefinition(definition))
+    throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
+  const defined = definition[definitionMark] as Defined;
+  const overrides = checkCall('host', hostArguments, options);
+  return [defined.name, (context) => handlerOf(defined, context, agents), kindOptionsOf(defined, overrides)];
+}
+
+async function handlerOf(defined: Defined, context: AgentContext, agents: Agents): Promise<AgentHandler> {
+  const { id, kind, input, state, lists, streams, alarms, keepAwake, signal } = context;
+  const common = { id, kind, key: id.slice(kind.length + 1), input, state, lists, streams, keepAwake, agents };
+  const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
+  const handler: Record<string | symbol, MethodHandler> = {};
+  for (const [name, action] of Object.entries(defined.actions)) {
+    handler[name] = durable((flow, message) =>
+      action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message),
+    );
+  }
+  const listing = readOnly(alarms, id);
+  for (const [name, query] of Object.entries(defined.queries)) {
+    handler[name] = (message: unknown, call: CallContext) =>
+      query({ ...common, local, subject: call.subject, signal: call.signal, alarms: listing }, message);
+  }
+  const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
+  if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
+  return handler;
+}
+
+/** A replay must not set an alarm again: that would move it, or bring back one that has rung. */
+function asSteps(alarms: AgentAlarms, flow: Flow): AgentAlarms {
+  const once = <T>(name: string, work: () => Promise<T>): Promise<T> =>
+    inRun.getStore()?.step === undefined ? flow.step(name, work) : work();
+  return {
+    set: (name, alarm, options) => once(`set alarm ${name}`, () => alarms.set(name, alarm, options)),
+    delete: (name, options) => once(`delete alarm ${name}`, () => alarms.delete(name, options)),
+    list: (options) => once('list alarms', () => alarms.list(options)),
+  };
+}
+
+function readOnly({ list }: AgentAlarms, agent: string): AgentAlarms {
+  const refuse = (): never => {
+    const text = `A query only reads, so it cannot change the alarms of agent '${agent}'. Move the method to actions.`;
+    throw new QuorateError('NOT_PERMITTED', text, { agent });
+  };
+  return { list, set: refuse, delete: refuse };
+}
