@@ -316,6 +316,7 @@ export type {
   HistoryOptions,
   ListRunsOptions,
   RerunOptions,
+  RunDelay,
   RunStatusOptions,
   StartRunOptions,
   Workflow,

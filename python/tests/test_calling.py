@@ -53,6 +53,9 @@ async def test_run(mesh):
     run = await mesh.workflows.start("ts-review", "ship?")
     [question] = await anext(status.waits_for async for status in run.watch() if status.waits_for)
     assert question.question == "ship?"
+    delay = (await run.status()).delay
+    assert delay is not None
+    assert (delay.kind, delay.needs_repair) == ("approval", False)
     with pytest.raises(TimeoutError):
         await run.result(timeout=0.01)
     await run.signal("unheard")

@@ -143,6 +143,18 @@ const runFields = {
   version: v.optional(whole),
   state: v.picklist(['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled']),
   reason: maybeText,
+  delay: v.optional(
+    named(
+      'RunDelay',
+      v.object({
+        kind: v.picklist(['approval', 'event', 'queued', 'host', 'agent', 'paused', 'stuck']),
+        message: maybeText,
+        run: maybeText,
+        until: v.optional(time),
+        needsRepair: v.boolean(),
+      }),
+    ),
+  ),
   node: maybeText,
   startedAt: time,
   endedAt: v.optional(time),

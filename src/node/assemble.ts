@@ -44,6 +44,7 @@ import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } 
 import { agentsOver } from './wiring/agents.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import type { Locate } from './wiring/store.ts';
+import { agentFactsIn, watchStuckWork } from './wiring/stuck-work.ts';
 import { variablesOver } from './wiring/variables.ts';
 import { noAgents } from './wiring/zone-only.ts';
 
@@ -212,7 +213,8 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
-  const workflows = new MeshWorkflows(coordination.store, (text) => of('coordination').options.logger.warn(text));
+  const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries) };
+  const workflows = new MeshWorkflows(runStore, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);
   const supervised =
     options.replicate === 'zone'
@@ -264,6 +266,11 @@ export async function assemble<Custom>(
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
   const scheduleDriver = fireSchedules(of('coordination'), coordination, messaging);
+  const stuckWork = watchStuckWork(of('coordination'), {
+    store: runStore,
+    entries: stores.entries,
+    status: () => coordination.coordination.status(),
+  });
   lifecycle.add('outbox', () => outbox.stop());
   // The outbox may hold items left by an earlier process.
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
@@ -301,6 +308,7 @@ export async function assemble<Custom>(
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
     alarmsFailing: () => scheduleDriver.failingAlarms,
+    stuckWork: () => stuckWork.findings(),
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new MeshSchedules(coordination.store, warn),

@@ -308,6 +308,7 @@ export class Node<Custom> {
         isPinned: this.#options.coordination.group !== undefined,
         agentsStuck: this.#running.agentsStuck(),
         alarmsFailing: this.#running.alarmsFailing(),
+        stuckWork: this.#running.stuckWork(),
         agentsHeld: this.#running.agentsHeld(),
         documents: this.#running.documents.problems(),
         failing: this.#faultBoundary.failing(),

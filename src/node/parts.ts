@@ -127,6 +127,8 @@ export interface MeshParts<Custom> {
   readonly agentsHeld: () => string | undefined;
   readonly agentsStuck: () => StuckAgents | undefined;
   readonly alarmsFailing: () => FailingCalls | undefined;
+  /** The findings about runs that cannot go on, and agents that cannot wake. */
+  readonly stuckWork: () => readonly Finding[];
   readonly workflows: Workflows;
   readonly schedules: Schedules;
   readonly streams: Streams;

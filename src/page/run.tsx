@@ -38,7 +38,7 @@ export function RunSheet({ id }: { readonly id: string }) {
 }
 
 function Summary(run: RunPage) {
-  const { state, node, startedAt, endedAt, now, version, continued, trouble, waits, acts } = run;
+  const { state, node, startedAt, endedAt, now, version, continued, trouble, delay, waits, acts } = run;
   const relatives = {
     'queued behind': run.behind,
     'child of': run.parent,
@@ -68,6 +68,7 @@ function Summary(run: RunPage) {
             ),
         )}
       </p>
+      {delay !== undefined && <p>{delay}</p>}
       {acts.length > 0 && <Acts acts={acts} />}
       {(first !== undefined || waits.length > 0) && (
         <ul class="concerns">

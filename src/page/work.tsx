@@ -48,7 +48,7 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
     <Few of={notableFirst(of)} most={6}>
       {(some) => (
         <ul class="rows">
-          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, error }) => (
+          {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor, reason, error }) => (
             <li key={id}>
               <Dot tone={toneOf(state)} />
               <div>
@@ -65,7 +65,7 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
                     </>
                   )}
                 </p>
-                {error !== undefined && <p>{error}</p>}
+                {(error ?? reason) !== undefined && <p>{error ?? reason}</p>}
               </div>
               <Ago at={startedAt} />
             </li>

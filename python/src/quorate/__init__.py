@@ -29,7 +29,7 @@ from .errors import (
 from .locks import Lock
 from .maps import Change, Entry, Map
 from .mesh import Mesh, connect
-from .runs import Run, RunStatus, Wait, Workflows
+from .runs import Delay, Run, RunStatus, Wait, Workflows
 from .serving import Agent, Approval, Flow, NonRetryableError, Work, current, durable
 from .settings import RateLimit, Variable
 from .streams import Stream, StreamEntry, StreamInfo, Streams
@@ -49,6 +49,7 @@ __all__ = [
     "ArchiveUnavailableError",
     "Change",
     "ConflictError",
+    "Delay",
     "Entry",
     "Flow",
     "GrantLostError",

@@ -23,6 +23,17 @@ class Wait:
 
 
 @dataclass(frozen=True)
+class Delay:
+    """Why an open run makes no progress. A client with a grant gets neither `message` nor `run`."""
+
+    kind: str
+    message: str | None
+    run: str | None
+    until: datetime | None
+    needs_repair: bool
+
+
+@dataclass(frozen=True)
 class RunStatus:
     """How far a run has come."""
 
@@ -34,12 +45,19 @@ class RunStatus:
     waits_for: tuple[Wait, ...]
     started_at: datetime
     ended_at: datetime | None
+    delay: Delay | None = None
+
+
+def _delay_of(delay: dict[str, Any]) -> Delay:
+    until = moment(delay["until"]) if delay.get("until") else None
+    return Delay(delay["kind"], delay.get("message"), delay.get("run"), until, delay["needsRepair"])
 
 
 def _status_of(run: dict[str, Any]) -> RunStatus:
     waits = tuple(Wait(one["id"], one["kind"], one["name"], one.get("question")) for one in run["waitsFor"])
     started, ended = moment(run["startedAt"]), moment(run["endedAt"]) if run.get("endedAt") else None
-    return RunStatus(run["id"], run["workflow"], run["state"], run.get("reason"), run["steps"], waits, started, ended)
+    reason, delay = run.get("reason"), _delay_of(run["delay"]) if run.get("delay") else None
+    return RunStatus(run["id"], run["workflow"], run["state"], reason, run["steps"], waits, started, ended, delay)
 
 
 class Run(Generic[T]):

@@ -3,16 +3,19 @@ import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { AgentError } from '../agents.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
 import { hostId } from './requests.ts';
+import type { WakeFailures } from './wake-failures.ts';
 
 interface Parts {
   readonly clock: Clock;
   readonly hosts: KindHosts;
+  readonly failures: WakeFailures;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
 }
 
@@ -40,25 +43,31 @@ export class LastErrors {
     forgetErrors: (request: unknown): void => {
       const { id, isPrefix } = v.parse(forgetRequest, request);
       for (const one of isPrefix ? this.#errors.keys() : [id]) if (one.startsWith(id)) this.#errors.delete(one);
+      this.#parts.failures.forget((one) => (isPrefix ? one.startsWith(id) : one === id));
     },
   };
 
   /** Resolves with the latest error that any host remembers. */
   async find(kind: string, id: AgentId): Promise<AgentError | undefined> {
-    const answers = await this.#ask(kind, 'lastError', id);
+    const answers = await this.#ask(this.#hostsOf(kind), 'lastError', id);
     return answers.filter((answer) => v.is(errorSchema, answer)).sort((a, b) => b.at - a.at)[0];
   }
 
   forget(kind: string, request: v.InferOutput<typeof forgetRequest>): void {
-    void this.#ask(kind, 'forgetErrors', request);
+    const nodes = new Set([...this.#hostsOf(kind), ...this.#parts.failures.nodes()]);
+    // This node may have a failure that it has not shared yet.
+    this.methods.forgetErrors(request);
+    void this.#ask([...nodes], 'forgetErrors', request);
   }
 
-  /** A host that does not answer is left out. */
-  #ask(kind: string, method: string, message: unknown): Promise<unknown[]> {
-    const { hosts, messaging } = this.#parts;
-    const asking = hosts
-      .of(kind)
-      .map(async ({ node }) => messaging.callAt(node, hostId, message, { method, timeoutMs: askMs }));
+  #hostsOf(kind: string): NodeId[] {
+    return this.#parts.hosts.of(kind).map(({ node }) => node);
+  }
+
+  /** A node that does not answer is left out. */
+  #ask(nodes: readonly NodeId[], method: string, message: unknown): Promise<unknown[]> {
+    const { messaging } = this.#parts;
+    const asking = nodes.map(async (node) => messaging.callAt(node, hostId, message, { method, timeoutMs: askMs }));
     return Promise.all(asking.map((answer) => answer.catch(ignoring(isQuorateError))));
   }
 }

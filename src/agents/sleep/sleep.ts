@@ -29,6 +29,7 @@ import { kindOfId, SleepingKinds } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans, type OrphansParts } from './orphans.ts';
 import { findRequest, hostId, kindRequest, type SleepOptions, sleepRequest, wakeRequest } from './requests.ts';
+import { WakeFailures } from './wake-failures.ts';
 import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
 import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
@@ -68,6 +69,7 @@ export class Sleep {
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
+  readonly #failures: WakeFailures;
   #stopChecking: (() => void) | undefined;
   #isDraining = false;
 
@@ -80,14 +82,16 @@ export class Sleep {
     const placer = new WakePlacer({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.config.rules });
     this.kinds = kinds;
     this.#placer = placer;
-    this.lastErrors = new LastErrors(parts);
+    const failures = new WakeFailures(parts);
+    this.#failures = failures;
+    this.lastErrors = new LastErrors({ ...parts, failures });
     parts.messaging.dispatcher.onAgentThrew = (...thrown) => this.lastErrors.note(...thrown);
     const onFailed: HostParts['onFailed'] = (failed) => {
       this.lastErrors.note(failed.agent, '', failed.error);
       parts.onFailed(failed);
     };
     this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
-    this.#waker = new MeshWaker({ ...parts, kinds, placer, admits: this.admits });
+    this.#waker = new MeshWaker({ ...parts, kinds, placer, failures, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
     this.#serve();
   }
@@ -201,6 +205,7 @@ export class Sleep {
 
   close(): void {
     this.kinds.stop();
+    this.#failures.stop();
     this.#stopChecking?.();
   }
 

@@ -18,6 +18,7 @@ import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { recordLeaseMs } from '../../work/holds.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
+import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
 
 /** The agents that run under the supervisor, although their kind has `idleMs`. */
@@ -39,6 +40,7 @@ export interface WakerParts {
   readonly kinds: SleepingKinds;
   readonly placer: WakePlacer;
   readonly supervised: Supervised;
+  readonly failures: WakeFailures;
   /** Whether an agent of this node takes messages. */
   readonly admits: (id: AgentId, claim: number) => boolean;
 }
@@ -87,13 +89,14 @@ export class MeshWaker implements Waker {
     search: WakeAttempt,
     { node: first, ...options }: WakeOptions = { takesEntry: true },
   ): Promise<AgentAddress | undefined> {
-    const { clock } = this.#parts;
+    const { clock, failures } = this.#parts;
     let { refused } = search;
     for (let retries = 0; search.isWanted(); retries++) {
       // The registry may still show an orphan on the lost node.
       const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
       const found = await this.#try({ id, ...options }, first ?? refused?.node, search);
+      if (found !== undefined) failures.onAwake(id);
       if (found === 'absent') return undefined;
       if (found !== undefined && !isSame(found, refused)) return found;
       await pause(clock, backoffDelay(retries, firstPauseMs, longestPauseMs));
@@ -108,11 +111,27 @@ export class MeshWaker implements Waker {
     first: NodeId | undefined,
     search: WakeAttempt,
   ): Promise<AgentAddress | 'absent' | undefined> {
-    const { kinds, supervised, placer, entries } = this.#parts;
+    const { kinds, supervised, failures, status } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
     if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
+    const found = await this.#askHosts(request, first, search);
+    // Health reports a lost quorum itself.
+    if (found === undefined && hasQuorum(status()))
+      failures.note(id, kinds.hosts.of(kind).length === 0 ? 'noHost' : 'refused', this.#whyLate(id, search.why));
+    return found;
+  }
+
+  async #askHosts(
+    request: WakeRequest,
+    first: NodeId | undefined,
+    search: WakeAttempt,
+  ): Promise<AgentAddress | 'absent' | undefined> {
+    const { kinds, placer, entries, failures } = this.#parts;
+    const { id } = request;
+    const kind = kindOfId(id);
     const asked: NodeId[] = [];
+    const tooOld: NodeId[] = [];
     let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
     for (let hops = 0; hops < maxHops && search.isWanted(); hops++) {
       const node = next ?? placer.choose(id, kind, asked);
@@ -123,14 +142,21 @@ export class MeshWaker implements Waker {
       next = undefined;
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
-      if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
+      if (answer.is === 'failed') {
+        failures.note(id, 'failed', answer.why);
+        throw failed(id, answer.why, answer.failure);
+      }
       if (answer.is === 'refused' && answer.isCold)
         throw new QuorateError('ARCHIVE_UNAVAILABLE', `Agent '${id}' cannot wake. ${printable(answer.why)}`, {
           id,
           kind,
         });
       // Early in a deploy, most hosts are too old, so asking one does not count as a hop.
-      if (answer.is === 'refused' && answer.isTooOld) hops -= 1;
+      if (answer.is === 'refused' && answer.isTooOld) {
+        hops -= 1;
+        tooOld.push(node);
+        if (kinds.hosts.of(kind).every((host) => tooOld.includes(host.node))) failures.note(id, 'tooNew', answer.why);
+      }
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
         search.why = `${entries.nameOf(answer.node)} holds it. If that node hangs or is cut off, its lease ends within ${duration(recordLeaseMs)}`;

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { numberFrom } from '../../base/checks/arguments.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
@@ -37,8 +38,12 @@ export class KindHosts {
   /** The keys of the kinds that live nodes host. */
   readonly #keys: Set<string>;
 
-  constructor(entries: SharedEntries) {
+  readonly #clock: Pick<Clock, 'wallNow'>;
+  #offeredAt = 0;
+
+  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>) {
     this.#entries = entries;
+    this.#clock = clock;
     this.#keys = new Set(Iterator.from(entries.keys()).filter(isKindKey));
     entries.onAnyKey((key) => {
       if (!isKindKey(key)) return;
@@ -92,7 +97,9 @@ export class KindHosts {
     // A function cannot be replicated, so nodes that do not host the kind place agents without it.
     const { strategy, ...others } = rules;
     const published = typeof strategy === 'string' ? { ...others, strategy } : others;
-    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value });
+    // New code may come with the same options, and the other nodes must still see a change.
+    this.#offeredAt = Math.max(Math.floor(this.#clock.wallNow()), this.#offeredAt + 1);
+    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value, offeredAt: this.#offeredAt });
   }
 
   withdraw(kind: string): void {

@@ -52,7 +52,7 @@ export class SpecStore {
     this.#hlc = hlc;
     this.#clock = clock;
     this.#entries = entries;
-    this.hosts = new KindHosts(entries);
+    this.hosts = new KindHosts(entries, clock);
     // The limit rises, so a later timestamp always exists. It is decades ahead, so a wrong clock hides no saved state.
     const latest = (): number => (msToStamp(clock.wallNow()) + Number.MAX_SAFE_INTEGER) / 2;
     this.#readSpec = parseOnce(

@@ -8,6 +8,12 @@ export interface Finding {
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
    * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
    * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`.
+   *
+   * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
+   * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its
+   * factory or `migrate` has thrown, its state is too new for every host, or no host has taken it for a minute. That
+   * ends when the agent wakes or is deleted, or the hosts of its kind change. Unless its state is too new, it also ends
+   * ten minutes after the last attempt.
    */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';

@@ -56,8 +56,16 @@ export function guarded(operation: Operation): Operation {
   };
 }
 
-const without = (answer: object, fields: readonly string[]): object =>
-  Object.fromEntries(Object.entries(answer).filter(([field]) => !fields.includes(field)));
+/** `a.b` names the field `b` of the field `a`. */
+function without(answer: object, fields: readonly string[]): object {
+  const kept = Object.entries(answer).filter(([field]) => !fields.includes(field));
+  return Object.fromEntries(
+    kept.map(([field, value]) => {
+      const inner = fields.flatMap((path) => (path.startsWith(`${field}.`) ? [path.slice(field.length + 1)] : []));
+      return [field, value && inner.length > 0 ? without(value, inner) : value];
+    }),
+  );
+}
 
 async function* mapped(all: AsyncIterable<unknown>, change: (one: unknown) => unknown): AsyncGenerator<unknown, void> {
   for await (const one of all) yield change(one);

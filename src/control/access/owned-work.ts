@@ -6,8 +6,8 @@ import { readLeaseId } from '../leases/lease.ts';
 import { allNames, needs } from '../operation.ts';
 import { demand } from './guard.ts';
 
-/** They name other workflows and runs. */
-const hidden = ['reason', 'defined', 'parent', 'rerunOf', 'rerunAs'];
+/** They name other workflows and runs, or quote errors. */
+const hidden = ['reason', 'delay.message', 'delay.run', 'defined', 'parent', 'rerunOf', 'rerunAs'];
 
 export const onRun = (verb: Verbs['runs']) => ({ ...needs(verb, 'runs', 'id'), hidden });
 

@@ -22,7 +22,11 @@ export const doctor = operation({
     const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
     const findings = await diagnose(mesh, facts, signal);
     const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
-    return [...findings, ...others, ...(await checkWork(mesh, signal))];
+    const work = await checkWork(mesh, signal);
+    // The finding of health names one of the runs. It adds nothing if the work was read.
+    const isCovered = ({ check, advice = '' }: Finding): boolean =>
+      check === 'runs' && work.some(({ found }) => found.includes(advice));
+    return [...findings.filter((finding) => !isCovered(finding)), ...others, ...work];
   },
 });
 

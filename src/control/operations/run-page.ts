@@ -10,6 +10,7 @@ import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/d
 import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import type { Action } from '../overview/overview.ts';
 import {
+  delayOf,
   failureOf,
   queuedBehind,
   type Run,
@@ -81,19 +82,20 @@ async function readPage(
 ): Promise<RunPage> {
   const run = all.get(of);
   const status = await run.status({ largeValues: false, ...waitOptions });
-  const { waitsFor, steps: done, reason, ...facts } = status;
+  const { waitsFor, steps: done, reason: _, delay, ...facts } = status;
   const [steps, failure] = await Promise.all([
     run.steps({ last: maxSteps, before, largeValues: false, ...waitOptions }),
     failureOf(run, status, waitOptions),
   ]);
   const halted = await haltedChildren(all, steps, waitOptions);
   const ofChildren = [...halted].map(([child, why]) => `It waits for its child ${child}. ${why}`);
-  const behind = queuedBehind(status);
+  const reason = delayOf(status);
   return {
     ...facts,
     state: shownState(status),
-    behind,
-    trouble: failure === undefined ? (reason === undefined || behind ? ofChildren : [reason]) : errorLines(failure),
+    behind: queuedBehind(status),
+    trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : ofChildren) : errorLines(failure),
+    delay: delay?.needsRepair ? undefined : reason,
     waits: waitsFor.map((wait) => waitOf(of, wait)),
     acts: actsOf(status),
     steps: steps.map((step) => stepRow(step, halted)),
@@ -120,9 +122,7 @@ async function haltedChildren(
         }),
     ),
   );
-  return new Map(
-    found.flatMap((child) => (child?.reason === undefined || queuedBehind(child) ? [] : [[child.id, child.reason]])),
-  );
+  return new Map(found.flatMap((child) => (child?.delay?.needsRepair ? [[child.id, `${child.delay.message}`]] : [])));
 }
 
 function stepRow(step: Step, halted: ReadonlyMap<string, string>): StepRow {

@@ -8,7 +8,7 @@ import { plainValue, preview, toJson } from '../json.ts';
 import type { Reader } from '../operation.ts';
 import { act, approvalsOf } from '../overview/actions.ts';
 import { errorLines } from '../overview/excerpts.ts';
-import { queuedBehind, type Run, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
+import { delayOf, type Run, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
 
@@ -56,7 +56,8 @@ function askedIn(run: string, { question, omittedBytes }: Wait): string {
 }
 
 export function describeRun(status: Status & { readonly error?: Thrown | undefined }, { nameOf }: Reader): string {
-  const { id: run, workflow, steps, node, waitsFor, reason, error, parent, continued, rerunOf, rerunAs } = status;
+  const { id: run, workflow, steps, node, waitsFor, error, parent, continued, rerunOf, rerunAs } = status;
+  const reason = delayOf(status);
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   const relatives = [
     parent && `child of ${parent}`,
@@ -67,7 +68,9 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
   const lines = [
     `${paint.bold(run)} (${workflow}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
     ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
-    ...(reason === undefined ? [] : [`  ${queuedBehind(status) ? reason : paint.yellow(reason)}`]),
+    ...(reason === undefined
+      ? []
+      : [`  ${status.delay?.needsRepair === false ? printable(reason) : paint.yellow(printable(reason))}`]),
     ...(error === undefined ? [] : errorLines(error).map((line) => `  ${line}`)),
   ];
   for (const wait of waitsFor) {

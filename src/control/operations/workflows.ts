@@ -5,12 +5,13 @@ import * as v from 'valibot';
 import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { printable } from '../../base/reporting/printable.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { listingRuns, onRun, rerunning, startingRun } from '../access/owned-work.ts';
 import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
-import { plainValue } from '../json.ts';
+import { plainValue, preview } from '../json.ts';
 import { needs, type Operation, operation, type Reader } from '../operation.ts';
-import { failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
+import { delayOf, failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
@@ -81,15 +82,15 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
         String(run.steps),
         run.node === undefined ? '' : nameOf(run.node),
         ago(run.startedAt, run.endedAt ?? Date.now()),
-        queuedBehind(run) ?? run.waitsFor.map(describeWait).join(', '),
+        describeDelay(run),
       ]);
-      // Runs that wait for the same workflow have similar reasons.
-      const halted = new Map(
-        runs
-          .filter((run) => !queuedBehind(run))
-          .flatMap(({ state, workflow, reason }) => (reason ? [[`${state} ${workflow}`, reason]] : [])),
+      // Runs that wait for the same workflow have similar reasons. A call behind a listed one has the reason of that.
+      const listed = new Set(runs.map((run) => run.id));
+      const troubled = runs.filter(
+        ({ delay, reason }) => (delay?.needsRepair ?? reason) && !listed.has(delay?.run ?? ''),
       );
-      const reasons = [...halted.values()].map((reason) => `${paint.yellow(reason)}\n`);
+      const halted = new Map(troubled.map((run) => [`${run.state} ${run.workflow}`, `${delayOf(run)}`]));
+      const reasons = [...halted.values()].map((reason) => `${paint.yellow(printable(reason))}\n`);
       return table(['RUN', 'WORKFLOW', 'STATE', 'STEPS', 'NODE', 'FOR', 'WAITS FOR'], rows) + reasons.join('');
     },
   }),
@@ -336,6 +337,13 @@ async function deleteEnded(
   }
 }
 
+/** The reasons of runs that need repair are too long for a cell, and follow the table. */
+function describeDelay(run: Status): string {
+  const inWords = run.delay?.needsRepair === false ? delayOf(run) : undefined;
+  const all = [run.waitsFor.map(describeWait).join(', '), inWords && printable(preview(inWords, 120))];
+  return queuedBehind(run) ?? all.filter(Boolean).join('; ');
+}
+
 function describeWait({ id: question, kind, name }: Status['waitsFor'][number]): string {
   return kind === 'approval' && question !== undefined ? `${kind} ${name} (${question})` : `${kind} ${name}`;
 }
@@ -347,5 +355,5 @@ function describeStarted(
   const { workflow, id: of } = run;
   if (defined === undefined || defined.includes(workflow)) return describeRun(run, reader);
   const meant = didYouMean(workflow, defined);
-  return `${describeRun({ ...run, reason: undefined }, reader)}  ${paint.yellow(`No node defines workflow '${workflow}'${meant}`)}; the run waits until one does, or: quorate workflows cancel ${of}\n`;
+  return `${describeRun({ ...run, reason: undefined, delay: undefined }, reader)}  ${paint.yellow(`No node defines workflow '${workflow}'${meant}`)}; the run waits until one does, or: quorate workflows cancel ${of}\n`;
 }

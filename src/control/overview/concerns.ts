@@ -12,8 +12,8 @@ type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'schedule
 };
 type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
 
-/** Checks that are not shown. `ofMembers` covers members, feeds repair themselves, and limits are meant to reject. */
-const leftOut = ['members', 'feeds', 'limits'];
+/** Checks that are not shown: members and runs have their own concerns, feeds repair themselves, and limits should reject. */
+const leftOut = ['members', 'runs', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
 /** How long a wait must last to count as stuck. The value is an estimate. */

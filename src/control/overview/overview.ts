@@ -214,7 +214,7 @@ export interface RunRow {
   readonly steps: number;
   readonly startedAt: number;
   readonly endedAt: number | undefined;
-  /** Why it is stuck or waiting, and what to do. */
+  /** Why it makes no progress, unless `waitsFor` or its state says that. */
   readonly reason?: string | undefined;
   /** The beginning of its error. Only the newest failed runs have it. */
   readonly error?: string | undefined;

@@ -28,8 +28,12 @@ export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow
 }
 
 /** Returns the id of the run whose end this durable call waits for. */
-export const queuedBehind = ({ reason = '' }: Status): string | undefined =>
-  /^It is queued behind run '(.*)'/s.exec(reason)?.[1];
+export const queuedBehind = ({ delay }: Status): string | undefined =>
+  delay?.kind === 'queued' ? delay.run : undefined;
+
+/** Returns why a run makes no progress, unless its `waitsFor` or its state says that. A node of 0.2.0 has no `delay`. */
+export const delayOf = ({ delay, reason }: Status): string | undefined =>
+  ['approval', 'event', 'paused'].includes(delay?.kind ?? '') ? undefined : (delay?.message ?? reason);
 
 /** Tells a call that waits for its turn, which is normal, from a run that no node takes. */
 export const shownState = (run: Status): string => (queuedBehind(run) === undefined ? run.state : 'queued');
@@ -76,7 +80,8 @@ function inWords(value: unknown): string {
 }
 
 function runRow(run: Status): RunRow {
-  const { id, workflow, node, steps, startedAt, endedAt, reason, waitsFor, parent, rerunAs } = run;
+  const { id, workflow, node, steps, startedAt, endedAt, waitsFor, parent, rerunAs } = run;
+  const reason = delayOf(run);
   // Without a reason, it was taken while the list was read.
   const state = run.state === 'waiting' && reason === undefined ? 'running' : shownState(run);
   const waits = waitsFor.map(({ question, omittedBytes, ...wait }) => {

@@ -37,6 +37,7 @@ export interface HealthFacts {
   readonly agentsHeld?: string | undefined;
   readonly agentsStuck?: StuckAgents | undefined;
   readonly alarmsFailing?: FailingCalls | undefined;
+  readonly stuckWork?: readonly Finding[];
   readonly documents?: DocumentProblems;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
@@ -53,7 +54,7 @@ const lookMs = 1_000;
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
-const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer)$/;
+const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer|runs|wakes)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -111,6 +112,7 @@ export function* symptoms(
     yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
   }
   if (facts.alarmsFailing !== undefined) yield ofAlarms(facts.alarmsFailing);
+  yield* facts.stuckWork ?? [];
   if (facts.documents !== undefined) yield* ofDocuments(facts.documents);
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {

@@ -28,6 +28,7 @@ export const entryKeys = {
   supervisor: single('supervisor'),
   kind: family('kind '),
   spec: family('agent '),
+  unwakeable: single('unwakeable'),
   filterVersion: single('filter'),
   deliveryNote: family('sent '),
   receipt: family('applied '),

@@ -1,25 +1,21 @@
 /** Reads what the validators know of runs, and turns it into statuses: with the ids of questions, and with reasons. */
 
 import type * as v from 'valibot';
-import { didYouMean } from '../../base/checks/known-names.ts';
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { OrderingOptions, ReadOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, type ErrorMessages, parseReply, type Store } from '../../protocols/store/store.ts';
-import { decoded, stuckError } from './failures.ts';
-import {
-  definedSchema,
-  foundSchema,
-  type Head,
-  listSchema,
-  questionSchema,
-  versionsSchema,
-} from './journal/commands.ts';
+import { type AgentFacts, DelayReader } from './delay-reader.ts';
+import { type Delay, queuedBehind } from './delays.ts';
+import { decoded } from './failures.ts';
+import { definedSchema, foundSchema, type Head, listSchema, questionSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { loadIfKept } from './journal-pages.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from './workflows.ts';
 
 export type Found = v.InferOutput<typeof foundSchema>;
+/** The store of a node that has agents also knows why their calls wait. */
+export type ReaderStore = Store & { readonly agents?: AgentFacts };
 export const noSuchRun = (id: unknown): string =>
   `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
 const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
@@ -31,12 +27,14 @@ export const isQueued = ({ head, outcome }: Found): boolean =>
 const maxWarnings = 100;
 
 export class RunReader {
+  readonly #store: ReaderStore;
   readonly #client: CommandClient;
   readonly #warn: (message: string) => void;
   readonly #warned = new Set<string>();
 
-  constructor({ client }: Store, warn: (message: string) => void) {
-    this.#client = client;
+  constructor(store: ReaderStore, warn: (message: string) => void) {
+    this.#store = store;
+    this.#client = store.client;
     this.#warn = warn;
   }
 
@@ -45,13 +43,10 @@ export class RunReader {
     return parseReply(foundSchema, accepted(answer, messages));
   }
 
-  async statusOf(
-    { head, outcome }: Found,
-    largeValues: boolean,
-    options: OrderingOptions | undefined,
-  ): Promise<WorkflowStatus> {
-    const reason = await this.reasonFor({ head, outcome }, options);
-    return statusOf(largeValues ? await this.#withQuestions(head, options) : head, reason);
+  async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
+    const { head } = found;
+    const delay = await this.#delayOf(found, options);
+    return statusOf(largeValues ? await this.#withQuestions(head, options) : head, delay);
   }
 
   async list({
@@ -62,8 +57,7 @@ export class RunReader {
     state,
     limit,
     ...options
-  }: ListRunsOptions & { limit: number }): Promise<WorkflowStatus[]> {
-    const client = this.#client;
+  }: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
@@ -74,32 +68,13 @@ export class RunReader {
       state,
     };
     const found: WorkflowStatus[] = [];
-    const unserved = new Map<string, string>();
-    for await (const { runs } of client.pages(query, listSchema, ({ next }) => next, options)) {
-      for (const head of runs) {
-        const reason = await this.#reasonInList(head, unserved, options);
-        if (found.push(statusOf(head, reason)) === limit) return found;
-      }
+    for await (const { runs } of this.#client.pages(query, listSchema, ({ next }) => next, options)) {
+      const heads = runs.slice(0, limit - found.length);
+      const delays = new DelayReader(this.#store, heads, options);
+      found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
+      if (found.length === limit) break;
     }
     return found;
-  }
-
-  async #reasonInList(
-    head: Head,
-    unserved: Map<string, string>,
-    options: OrderingOptions | undefined,
-  ): Promise<string | undefined> {
-    // Only the run itself says whether a name like KIND.METHOD is that of a durable method.
-    if (head.state === 'stuck' || (head.state === 'waiting' && head.workflow.includes('.'))) {
-      const answer = await this.#client.query({ kind: 'journal.get', id: head.id }, options);
-      const now = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
-      if (now?.head.state !== head.state) return undefined;
-      if (now.outcome !== undefined) return this.reasonFor(now, options);
-    }
-    if (head.state !== 'waiting') return undefined;
-    const key = `${head.version} ${head.workflow}`;
-    if (!unserved.has(key)) unserved.set(key, await this.#whyUnserved(head, options));
-    return unserved.get(key);
   }
 
   async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {
@@ -107,13 +82,12 @@ export class RunReader {
   }
 
   /** Returns why a run is waiting or stuck. */
-  async reasonFor({ head, outcome }: Found, options: OrderingOptions | undefined): Promise<string | undefined> {
-    if (isQueued({ head, outcome })) return `It is queued behind run '${decoded(outcome)}' of the same agent.`;
-    if (head.state === 'waiting' && outcome !== undefined)
-      return 'Its agent has not woken yet. If this lasts, start a process that defines its kind.';
-    if (head.state === 'waiting') return this.#whyUnserved(head, options);
-    if (head.state !== 'stuck') return undefined;
-    return stuckError(head, decoded(outcome && (await loadIfKept(this.#client, outcome, options)))).message;
+  async reasonFor(found: Found, options: OrderingOptions | undefined): Promise<string | undefined> {
+    return reasonOf(found.head, await this.#delayOf(found, options));
+  }
+
+  #delayOf(found: Found, options: OrderingOptions | undefined): Promise<Delay | undefined> {
+    return new DelayReader(this.#store, [found.head], options).knowing(found).of(found.head);
   }
 
   /** Logs why a run is waiting, once for all runs with this reason. */
@@ -122,21 +96,6 @@ export class RunReader {
     if (this.#warned.size >= maxWarnings) this.#warned.clear();
     this.#warned.add(reason);
     this.#warn(`Run '${id}' is waiting. ${reason}`);
-  }
-
-  async #whyUnserved({ workflow, version }: Head, options: OrderingOptions | undefined): Promise<string> {
-    const client = this.#client;
-    const answer = await client.query({ kind: 'journal.versions', workflow }, options);
-    const ranges = parseReply(versionsSchema, accepted(answer));
-    const names = ranges.length ? [workflow] : await this.defined(options);
-    if (!names.includes(workflow)) {
-      return `No live node defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
-    }
-    if (version !== undefined && !ranges.some(([since, latest]) => since <= version && version <= latest)) {
-      const others = ranges.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
-      return `No live node defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
-    }
-    return `No node that defines workflow '${workflow}' has taken the run yet.`;
   }
 
   /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */
@@ -164,7 +123,13 @@ export function waitsIn({ waits, asks }: Head): readonly WorkflowWait[] {
   });
 }
 
-function statusOf(head: Head, reason: string | undefined): WorkflowStatus {
+function reasonOf({ state }: Head, delay: Delay | undefined): string | undefined {
+  if (state !== 'waiting' && state !== 'stuck') return undefined;
+  // The command line of 0.2.0 takes the id from this sentence.
+  return delay?.kind === 'queued' ? queuedBehind(`${delay.run}`) : delay?.message;
+}
+
+function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
   const { id, workflow, version, state, startedAt, endedAt, parent, continued = 0, rerunOf, rerunAs } = head;
   const [node, steps, waitsFor] = [head.node as NodeId | undefined, head.done, waitsIn(head)];
   return {
@@ -172,7 +137,8 @@ function statusOf(head: Head, reason: string | undefined): WorkflowStatus {
     workflow,
     version,
     state,
-    reason,
+    reason: reasonOf(head, delay),
+    delay,
     node,
     startedAt,
     endedAt,

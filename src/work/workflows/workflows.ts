@@ -289,8 +289,10 @@ export interface WorkflowStatus {
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
-  /** For a run that is `waiting` or `stuck`: why, and what to do about it. */
+  /** For a run that is `waiting` or `stuck`: why, and what to do about it. `delay` covers all states. */
   readonly reason: string | undefined;
+  /** Why an open run makes no progress. Undefined while it works. `watch` yields no status for a change of this alone. */
+  readonly delay?: RunDelay | undefined;
   /** The node that executes the run. */
   readonly node: NodeId | undefined;
   /** Milliseconds since 1970, like all times of a run. */
@@ -308,6 +310,26 @@ export interface WorkflowStatus {
   readonly rerunOf: string | undefined;
   /** The id of this run's latest rerun. */
   readonly rerunAs: string | undefined;
+}
+
+/** What an open run waits for. Of several waits, this is the one that most needs a person. */
+export interface RunDelay {
+  /**
+   * - `approval`, `event`: `waitsFor` has the details.
+   * - `queued`: a durable call waits for an earlier call of its agent.
+   * - `host`: no live node defines its workflow in its version, or its agent's kind.
+   * - `agent`: its agent is about to wake, or cannot.
+   * - `paused`, `stuck`: as its state.
+   */
+  readonly kind: 'approval' | 'event' | 'queued' | 'host' | 'agent' | 'paused' | 'stuck';
+  /** The reason in words, with that of `run`. It may quote errors, so a client with a grant does not get it. */
+  readonly message: string | undefined;
+  /** The id of the run that this one waits for. A client with a grant does not get it. */
+  readonly run: string | undefined;
+  /** When the wait ends, if that is known. */
+  readonly until: number | undefined;
+  /** True if the run goes on only after a deploy or an operator's act. Health reports such runs. */
+  readonly needsRepair: boolean;
 }
 
 export interface WorkflowWait {

@@ -64,7 +64,7 @@ describe('durable calls', () => {
     const { sim, ada, hosts, define } = scene;
     const run = await ada.pay.start({ name: 'a', waits: 'sleep' });
     await Promise.all(hosts.map((host) => host.stop()));
-    expect(await run.status()).toMatchObject({ state: 'waiting', reason: expect.stringMatching(/not woken/) });
+    expect(await run.status()).toMatchObject({ state: 'waiting', reason: expect.stringMatching(/hosts the kind/) });
     define(await sim.restart(hosts[0]));
     expect(await run.result()).toBe(1);
   });

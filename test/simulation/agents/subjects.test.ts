@@ -103,3 +103,15 @@ it('keeps the subject with a run, its children, its continuation and its rerun',
   expect(await (await run.rerun({ from: 1 })).result()).toEqual(['ada', 'ada']);
   expect(await ada('agents/call', { agent: 'who/a', method: 'ask' })).toEqual({ result: ['ada', 'ada'] });
 });
+
+it('tells a client what its run waits for, but no error and no other run', async () => {
+  await using scene = await accounts();
+  const ada = clientOf(scene.caller, 'ada');
+  await scene.ada.pay.start({ name: 'a', waits: 'sleep' });
+  const { result: id } = await ada('agents/call', {
+    agent: 'account/ada',
+    method: 'pay.start',
+    message: { name: 'b' },
+  });
+  expect(await ada('workflows/status', { id })).toHaveProperty('delay', { kind: 'queued', needsRepair: false });
+});

@@ -1,0 +1,117 @@
+/**
+ * Finds the runs that cannot go on and the agents that cannot wake, for health, and logs each cause once.
+ *
+ * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed, so no message is
+ * sent. Every node knows the agents from the shared entries.
+ */
+import { kindOfId } from '../../agents/sleep/kinds.ts';
+import type { Unwakeable } from '../../agents/sleep/wake-failures.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
+import { isExpected, type Store } from '../../protocols/store/store.ts';
+import type { RunReader } from '../../work/workflows/run-reader.ts';
+import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
+
+export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
+  readonly clock: Clock;
+  readonly logger: Pick<Logger, 'warn' | 'info'>;
+  readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
+  readonly runs: Pick<RunReader, 'list'>;
+  readonly unwakeable: () => Unwakeable;
+}
+
+const lookMs = 10_000;
+/** How long a run must be in each state to be reported. In a deploy, a run may wait for its code to come back. */
+const reportedAfterMs = { stuck: lookMs, waiting: 60_000 } as const;
+/** The newest runs of each state that are read. */
+const maxRuns = 500;
+
+export class StuckWork {
+  readonly #parts: StuckWorkParts;
+  readonly #stopLooking: () => void;
+  /** When each run was first seen in need of repair. */
+  #seenAt = new Map<string, number>();
+  #runs: readonly WorkflowStatus[] = [];
+  /** The replica's progress at the last look, if that found no run without an owner. */
+  #clearAt: number | undefined;
+  #logged: ReadonlySet<string> = new Set();
+  #isLooking = false;
+
+  constructor(parts: StuckWorkParts) {
+    this.#parts = parts;
+    this.#stopLooking = every(parts.clock, lookMs, () => void this.#look());
+  }
+
+  /** These findings are warnings, because a restart of this node would not help. */
+  findings(): Finding[] {
+    const { count, some } = this.#parts.unwakeable();
+    const [[run], [agent]] = [this.#runs, some];
+    const findings: Finding[] = [];
+    if (run !== undefined) {
+      const found = `${someOf('run', run.id, this.#runs.length)} cannot go on`;
+      findings.push(warn('runs', found, printable(`${run.delay?.message}`)));
+    }
+    if (agent !== undefined) {
+      const advice = `Deploy code that can run it, or delete the agent. The last error: ${agent.why}`;
+      findings.push(warn('wakes', `${someOf('agent', agent.id, count)} cannot wake`, printable(advice)));
+    }
+    return findings;
+  }
+
+  stop(): void {
+    this.#stopLooking();
+  }
+
+  async #look(): Promise<void> {
+    if (this.#isLooking) return;
+    this.#isLooking = true;
+    try {
+      await this.#readRuns();
+    } catch (error) {
+      if (!isExpected(error)) this.#parts.onError(error, 'looking for runs that cannot go on');
+    }
+    this.#isLooking = false;
+    this.#log();
+  }
+
+  async #readRuns(): Promise<void> {
+    const { self, clock, status, runs } = this.#parts;
+    const { validators, replica } = status();
+    if (replica !== undefined && replica.executed === this.#clearAt) return;
+    const list = (state: keyof typeof reportedAfterMs) => runs.list({ state, limit: maxRuns, consistency: 'local' });
+    // The oldest come first, because the calls behind one have its trouble.
+    const halted = validators.includes(self)
+      ? [...(await list('stuck')).reverse(), ...(await list('waiting')).reverse()]
+      : [];
+    const broken = halted.filter(({ delay }) => delay?.needsRepair);
+    const now = clock.now();
+    const seenAt = new Map(broken.map(({ id }) => [id, this.#seenAt.get(id) ?? now]));
+    const afterMs = ({ state }: WorkflowStatus): number => reportedAfterMs[state as keyof typeof reportedAfterMs];
+    this.#runs = broken.filter((run) => now - (seenAt.get(run.id) ?? now) >= afterMs(run));
+    this.#seenAt = seenAt;
+    this.#clearAt = halted.length === 0 ? replica?.executed : undefined;
+  }
+
+  /** Logs a line when the first run of a workflow or the first agent of a kind is in trouble, and one when none is. */
+  #log(): void {
+    const { logger, unwakeable } = this.#parts;
+    const lines = new Map<string, string>();
+    const causes = this.#runs.filter(({ delay }) => delay?.kind !== 'queued');
+    for (const [workflow, all] of Map.groupBy(causes, (run) => run.workflow)) {
+      const { id, delay } = all[0] as WorkflowStatus;
+      lines.set(`runs of '${workflow}'`, `${someOf('Run', id, all.length)} cannot go on. ${delay?.message}`);
+    }
+    for (const { id, why } of unwakeable().some.toReversed()) {
+      lines.set(`agents of the kind '${kindOfId(id)}'`, `Agent '${id}' cannot wake: ${why}`);
+    }
+    for (const [subject, line] of lines) if (!this.#logged.has(subject)) logger.warn(printable(line));
+    for (const subject of this.#logged) if (!lines.has(subject)) logger.info(printable(`No ${subject} are stuck now.`));
+    this.#logged = new Set(lines.keys());
+  }
+}
+
+const someOf = (noun: string, id: string, count: number): string =>
+  printable(`${noun} '${id}'${count > 1 ? ` and ${count - 1} more` : ''}`);

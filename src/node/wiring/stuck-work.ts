@@ -1,0 +1,31 @@
+/** Connects what the nodes share about agents with the statuses of runs, and both with health. */
+import { kindOfId } from '../../agents/sleep/kinds.ts';
+import { unwakeable } from '../../agents/sleep/wake-failures.ts';
+import { kindKey } from '../../agents/supervision/entries.ts';
+import { agentInIds } from '../../base/access/owned-ids.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { AgentFacts } from '../../work/workflows/delay-reader.ts';
+import { type ReaderStore, RunReader } from '../../work/workflows/run-reader.ts';
+import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
+import type { Assembly } from '../parts.ts';
+
+export const agentFactsIn = (entries: SharedEntries): AgentFacts => ({
+  // A node that replicates only its zone does not see the hosts in others.
+  isHosted: (kind) => !entries.knowsAll(entries.self) || entries.of(kindKey(kind)).size > 0,
+  whyUnwakeable: (agent) => unwakeable(entries).some.find(({ id }) => agentInIds(id) === agent)?.why,
+  whyOthersFail(kind) {
+    const { count, some } = unwakeable(entries);
+    return count > some.length ? some.find(({ id }) => kindOfId(id) === kind)?.why : undefined;
+  },
+});
+
+export function watchStuckWork<Custom>(
+  { options: { logger }, clock, lifecycle }: Assembly<Custom>,
+  { store, entries, status }: { store: ReaderStore; entries: SharedEntries; status: StuckWorkParts['status'] },
+): StuckWork {
+  const { self, onError } = store;
+  const runs = new RunReader(store, (text) => logger.warn(text));
+  const watch = new StuckWork({ self, clock, logger, onError, status, runs, unwakeable: () => unwakeable(entries) });
+  lifecycle.add('stuck work', () => watch.stop());
+  return watch;
+}

@@ -1,0 +1,73 @@
+/** Why an open run makes no progress. Its status, health, `doctor` and the dashboard all take their words from here. */
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { isApproval } from './journal/questions.ts';
+import type { RunDelay } from './workflows.ts';
+
+export type Delay = RunDelay & { readonly message: string };
+
+const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Delay => ({
+  kind,
+  message,
+  run: undefined,
+  until: undefined,
+  needsRepair: false,
+  ...more,
+});
+
+const broken = { needsRepair: true };
+const sentence = (text: string): string => (/[.!?]$/.test(text) ? text : `${text}.`);
+
+export const stuck = (message: string): Delay => delay('stuck', message, broken);
+
+export const paused = (): Delay => delay('paused', 'It is paused. Resume it, or cancel it.');
+
+/** `label` is `event NAME` or `approval NAME`. */
+export function asking(label: string): Delay {
+  const kind = isApproval(label) ? 'approval' : 'event';
+  return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
+}
+
+export const queuedBehind = (run: string): string => `It is queued behind run '${run}' of the same agent.`;
+
+/** A run that waits for another has the trouble of that one. */
+function behind(kind: Delay['kind'], text: string, run: string, its: Delay | undefined): Delay {
+  const message =
+    its === undefined ? text : `${text} That run ${its.needsRepair ? 'cannot go on' : 'waits'}: ${its.message}`;
+  return delay(kind, message, { run, needsRepair: its?.needsRepair ?? false });
+}
+
+export const queued = (run: string, its: Delay | undefined): Delay => behind('queued', queuedBehind(run), run, its);
+
+export const cannotWake = (why: string): Delay => delay('agent', sentence(`Its agent cannot wake: ${why}`), broken);
+
+export const waking = (whyOthersFail: string | undefined): Delay =>
+  delay(
+    'agent',
+    sentence(`Its agent has not woken yet${whyOthersFail ? `, and others of its kind cannot: ${whyOthersFail}` : ''}`),
+  );
+
+export function kindUnhosted(kind: string): Delay {
+  return delay(
+    'host',
+    `No live node hosts the kind '${kind}'. Start a process that defines it, or cancel the run.`,
+    broken,
+  );
+}
+
+/** `names` are the workflows that live nodes define, and `ranges` the versions of this one. */
+export function unserved(
+  { workflow, version }: { readonly workflow: string; readonly version?: number | undefined },
+  names: readonly string[],
+  ranges: readonly (readonly [since: number, latest: number])[],
+): Delay {
+  if (!names.includes(workflow)) {
+    const text = `No live node defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
+    return delay('host', text, broken);
+  }
+  if (version !== undefined && !ranges.some(([since, latest]) => since <= version && version <= latest)) {
+    const others = ranges.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
+    const text = `No live node defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
+    return delay('host', text, broken);
+  }
+  return delay('host', `No node that defines workflow '${workflow}' has taken the run yet.`, broken);
+}
