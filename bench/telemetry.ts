@@ -8,8 +8,8 @@
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { serveDashboard } from '../src/http.ts';
 import { createMesh, type Mesh } from '../src/index.ts';
-import { dashboard } from '../src/integrations/web/dashboard.ts';
 import { measured } from '../src/integrations/web/metrics.ts';
 import { serveSites } from '../src/integrations/web/sites.ts';
 import type { FromSide } from './calls/side.ts';
@@ -132,13 +132,12 @@ async function measurePage(mesh: Mesh) {
   const watched: number[] = [];
   for (let round = 0; round < rounds; round++) {
     const without = await cpuPercent();
-    const servers = await serveSites(mesh, [await dashboard({ port: 0 }, mesh, { started: {}, mayChange: false })]);
+    await using dashboard = await serveDashboard(mesh);
     unwatched.push((await cpuPercent()) - without);
-    const page = spawn(process.execPath, ['--input-type=module', '--eval', reader, servers[0]?.page ?? '']);
+    const page = spawn(process.execPath, ['--input-type=module', '--eval', reader, dashboard.url]);
     await once(page.stdout, 'data');
     watched.push((await cpuPercent()) - without);
     page.kill();
-    for (const server of servers) await server.stop();
   }
   return {
     dashboardCpuPercentUnwatched: quantile(unwatched, 0.5),

@@ -56,6 +56,16 @@ const fixedCommit: Plugin = {
   },
 };
 
+/** Puts the dashboard's page into the code, so that it is also in a server that its application has bundled. */
+const builtPage: Plugin = {
+  name: 'built-page',
+  setup({ onLoad }) {
+    onLoad({ filter: /dashboard[\\/]page-files\.ts$/ }, async () => ({
+      contents: `export const pageFiles = async () => (${JSON.stringify(await buildPage())});`,
+    }));
+  },
+};
+
 /** Replaces files of src with those at the same path in src/browser, and `node:os` with src/browser/builtins/os.ts. */
 const filesForBrowsers: Plugin = {
   name: 'files-for-browsers',
@@ -222,7 +232,7 @@ async function buildPrograms(folder: string): Promise<void> {
     target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    plugins: [fixedCommit, meshInOnePiece, checkedFrameworks, packagesByName],
+    plugins: [fixedCommit, builtPage, meshInOnePiece, checkedFrameworks, packagesByName],
     logOverride: { 'ignored-bare-import': 'silent' }, // Those of `meshInOnePiece` only group the files.
     metafile: true,
     logLevel: 'warning',
@@ -258,7 +268,7 @@ export async function buildForDemo(name: keyof typeof demoPrograms, outfile: str
   });
 }
 
-/** Builds the dashboard (`--dashboard`), and returns its files by name. */
+/** Builds the dashboard, and returns its files by name. */
 export async function buildPage(): Promise<Readonly<Record<string, string>>> {
   const { metafile, outputFiles } = await build({
     absWorkingDir: root,
@@ -315,8 +325,6 @@ if (import.meta.main) {
   await buildForBrowsers(join(dist, 'browser'));
   writeFileSync(join(dist, 'browser/client.js'), await buildClient());
   await buildForBundlers(join(dist, 'for-bundlers'));
-  mkdirSync(join(dist, 'page'));
-  for (const [name, content] of Object.entries(await buildPage())) writeFileSync(join(dist, 'page', name), content);
   writeFileSync(join(dist, 'sbom.cdx.json'), billOfMaterials(bundled));
   const PATH = `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`;
   // In a shell, because on Windows it is tsc.cmd. Checking would take as long again, and is left to `npm test`.

@@ -4,9 +4,8 @@ import { ensureNodeKey } from '../src/admin.ts';
 import { temporaryFolder } from '../src/cli/demo/program.ts';
 import { type Assistant, defineAssistant } from '../src/cli/demo/story/assistant.ts';
 import { serveServices, servicesAt } from '../src/cli/demo/story/services.ts';
+import { serveDashboard } from '../src/http.ts';
 import { createMesh, type Mesh } from '../src/index.ts';
-import { dashboard } from '../src/integrations/web/dashboard.ts';
-import { serveSites } from '../src/integrations/web/sites.ts';
 import { startBrowser } from '../test/process/pages.ts';
 
 await using stack = new AsyncDisposableStack();
@@ -38,15 +37,14 @@ await Promise.all(users.map((user) => assistants.get(user).setHome.attach('home'
 await Promise.all(users.slice(11).map((user) => mesh.agents.stop(`assistant/${user}`)));
 await assistants.get('ada').book.start('Lisbon', { idempotencyKey: 'trip' });
 
-const [server] = await serveSites(mesh, [await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true })]);
-stack.defer(() => server?.stop());
+const dashboard = stack.use(await serveDashboard(mesh, { changes: true }));
 const browser = stack.use(await startBrowser());
 const page = await browser.newPage({
   viewport: { width: 1280, height: 850 },
   colorScheme: 'dark',
   reducedMotion: 'reduce',
 });
-await page.goto(server?.page ?? '');
+await page.goto(dashboard.url);
 await page.getByText('188 asleep').waitFor();
 await page.getByRole('button', { name: 'Approve' }).first().click({ trial: true });
 await page.mouse.move(0, 0);

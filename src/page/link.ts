@@ -41,9 +41,10 @@ export class AskError extends Error {
 
 /** Runs an operation on the node, and yields its replies. Throws `AskError`. */
 async function* ask<Answer>(operation: string, input: object = {}, signal?: AbortSignal): AsyncGenerator<Answer, void> {
-  const response = await fetch('/ask', {
+  const response = await fetch(new URL('ask', import.meta.url), {
     method: 'POST',
-    headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+    // Without a token, the header is left to the browser, which may have a password for a proxy.
+    headers: { ...(token && { authorization: `Bearer ${token}` }), 'content-type': 'application/json' },
     body: JSON.stringify({ operation, input }),
     ...(signal && { signal }),
   });
@@ -123,7 +124,10 @@ function readable(value: unknown, key = ''): unknown {
 }
 
 /** Keeps the overview stream open while the page is visible, and reconnects after a failure. */
-export function follow(onParts: (parts: Partial<Overview>) => void, onState: (state: LinkState) => void): void {
+export function follow(
+  onParts: (parts: Partial<Overview>) => void,
+  onState: (state: LinkState, refusal?: string) => void,
+): void {
   let looking: AbortController | undefined;
   let timer: number | undefined;
   const run = async ({ signal }: AbortController): Promise<void> => {
@@ -136,7 +140,8 @@ export function follow(onParts: (parts: Partial<Overview>) => void, onState: (st
         }
       } catch (error) {
         if (signal.aborted) return;
-        onState(error instanceof AskError && error.code === 'TOKEN' ? 'refused' : 'lost');
+        if (error instanceof AskError && error.code === 'TOKEN') onState('refused', error.message);
+        else onState('lost');
       }
       await new Promise((resolve) => setTimeout(resolve, backoffDelay(retries, 500, longestPauseMs)));
     }

@@ -45,7 +45,7 @@ function App() {
   return (
     <Mesh.Provider value={{ mesh, now }}>
       <header class="top">
-        <a href="/" class="name">
+        <a href={location.pathname} class="name">
           {mesh.node.mesh}
         </a>
         <input
@@ -117,11 +117,8 @@ function Waiting({ link }: { readonly link: LinkState }) {
     <main class="waiting">
       {link === 'refused' ? (
         <>
-          <h1>This page needs its full address.</h1>
-          <p>
-            Open the address that the node printed at startup: it ends in <code>#token=…</code>. The token changes when
-            the node restarts.
-          </p>
+          <h1>This page is locked.</h1>
+          <p>{current().refusal}</p>
         </>
       ) : (
         <p role="status">

@@ -5,6 +5,8 @@ import { follow, type LinkState } from './link.ts';
 
 export interface State {
   readonly link: LinkState;
+  /** How to get in, if the node has refused the page. */
+  readonly refusal?: string | undefined;
   /** Undefined until the node has answered. */
   readonly mesh: Overview | undefined;
   /** The current time, by the browser's clock. */
@@ -34,8 +36,8 @@ export function start(draw: () => void): void {
     (parts) => {
       change({ mesh: { ...(state.mesh ?? ({} as Overview)), ...parts } });
     },
-    (link) => {
-      if (link !== state.link) change({ link });
+    (link, refusal) => {
+      if (link !== state.link) change({ link, refusal });
     },
   );
   // Redraw even without changes, to update the ages.

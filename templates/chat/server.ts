@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { serveClients } from 'quorate/http';
+import { serveClients, serveDashboard } from 'quorate/http';
 import { joinMesh, shutdownSignal } from '../shared/mesh.ts';
 import { defineChat } from './chat.ts';
 import { chooseModel } from './model.ts';
@@ -12,11 +12,13 @@ const mesh = await joinMesh();
 defineChat(mesh, chooseModel());
 const server = createServer(routes(mesh));
 const gateway = serveClients(mesh, { server });
+const dashboard = await serveDashboard(mesh, { server, token: process.env.DASHBOARD_TOKEN || undefined });
 
 try {
   const host = process.env.HTTP_HOST || '127.0.0.1';
   await once(server.listen(Number(process.env.PORT || 3000), host), 'listening');
   const shutdown = shutdownSignal(mesh);
+  console.log(`Dashboard: ${dashboard.url}`);
   console.log(`Open http://${host}:${(server.address() as AddressInfo).port}/ (process ${process.pid})`);
   await once(shutdown, 'abort');
 } catch (error) {

@@ -1,8 +1,10 @@
 // One node with its Python process. Run as many as you like: they share the agents.
+import { serveDashboard } from 'quorate/http';
 import { joinMesh, shutdownSignal } from '../shared/mesh.ts';
 import { startPython } from './python.ts';
 
 const mesh = await joinMesh();
+console.log(`Dashboard: ${(await serveDashboard(mesh)).url}`);
 try {
   const python = await startPython(mesh);
   shutdownSignal(mesh).addEventListener('abort', python.stop);

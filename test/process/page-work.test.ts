@@ -1,16 +1,15 @@
 /** Runs, questions, queues and schedules on the page of a node, in a real browser. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { type Dashboard, serveDashboard } from '../../src/http.ts';
 import { createMesh, type Mesh, NonRetryableError } from '../../src/index.ts';
-import { dashboard } from '../../src/integrations/web/dashboard.ts';
-import { type SiteServer, serveSites } from '../../src/integrations/web/sites.ts';
 import { defineAccounts } from '../control/operations/accounts.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () => {
   let browser: Browser;
   let mesh: Mesh;
-  let server: SiteServer;
+  let server: Dashboard;
   let page: Page;
   const errors: string[] = [];
 
@@ -20,21 +19,20 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
   afterAll(() => browser.close());
   beforeEach(async () => {
     mesh = await createMesh({ name: 'desk' });
-    const site = await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true });
-    [server] = (await serveSites(mesh, [site])) as [SiteServer];
+    server = await serveDashboard(mesh, { changes: true });
     page = await browser.newPage({ viewport: { width: 375, height: 800 }, reducedMotion: 'reduce' });
     page.on('pageerror', (error) => errors.push(String(error.stack)));
     page.on('console', (message) => errors.push(message.text()));
-    await page.goto(server.page ?? '');
+    await page.goto(server.url);
   });
   afterEach(async () => {
     await page.close();
-    await server.stop();
+    await server.close();
     await mesh.stop();
     expect(errors.splice(0)).toEqual([]);
   });
 
-  const open = (hash: string) => page.goto(`${server.address}/#${hash}`);
+  const open = (hash: string) => page.goto(server.url.replace(/#.*/, `#${hash}`));
   const button = (name: string) => page.getByRole('button', { name, exact: true }).last();
   const sheet = () => page.getByRole('dialog');
   const step = (name: string) => sheet().locator('.timeline li', { has: page.getByText(name, { exact: true }) });

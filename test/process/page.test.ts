@@ -1,27 +1,25 @@
 /** The page that a node serves, in a real browser. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { type Dashboard, serveDashboard } from '../../src/http.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
-import { dashboard } from '../../src/integrations/web/dashboard.ts';
-import { type SiteServer, serveSites } from '../../src/integrations/web/sites.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
   let browser: Browser;
   let mesh: Mesh;
-  let server: SiteServer;
+  let server: Dashboard;
   let page: Page;
   const errors: string[] = [];
 
   beforeAll(async () => {
     browser = await startBrowser();
     mesh = await createMesh({ name: 'desk' });
-    const site = await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true });
-    [server] = (await serveSites(mesh, [site])) as [SiteServer];
+    server = await serveDashboard(mesh, { changes: true });
   });
   afterAll(async () => {
     await browser.close();
-    await server.stop();
+    await server.close();
     await mesh.stop();
     expect(errors).toEqual([]);
   });
@@ -29,12 +27,12 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     page = await browser.newPage({ viewport: { width: 375, height: 800 }, reducedMotion: 'reduce' });
     page.on('pageerror', (error) => errors.push(String(error.stack)));
     page.on('console', (message) => errors.push(message.text()));
-    await page.goto(server.page ?? '');
+    await page.goto(server.url);
   });
 
   it('says that all is well, and keeps the token out of the address', async () => {
     await page.getByRole('heading', { name: 'All is well.' }).waitFor();
-    expect(page.url()).toBe(`${server.address}/`);
+    expect(page.url()).toBe(server.url.split('#')[0]);
     await page.reload();
     await page.getByRole('heading', { name: 'All is well.' }).waitFor();
   });

@@ -54,6 +54,15 @@ async function start(cwd: string) {
   return { pid: child.pid, port: Number(/:(\d+)\//.exec(out)?.[1]), out: () => out, end };
 }
 
+/** Asks the dashboard whose link a process has printed for the members, with the link's token and without. */
+async function expectDashboard(out: string): Promise<void> {
+  const [, page = '', token] = /Dashboard: (\S+)#token=(\S+)/.exec(out) ?? [];
+  const ask = (headers = {}) => fetch(`${page}ask`, { method: 'POST', headers, body: '{"operation":"members"}' });
+  expect(await (await fetch(`${page}main.js`)).text()).toContain('This page is locked.');
+  expect(await (await ask({ authorization: `Bearer ${token}` })).text()).toContain('"self":true');
+  expect((await ask()).status).toBe(401);
+}
+
 async function listen(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
@@ -81,6 +90,7 @@ it('chat: passes its tests, can be backed up, and stops on SIGTERM', async () =>
   expect((await fetch(`http://127.0.0.1:${server.port}/token`)).status).toBe(401);
   expect((await fetch(`http://127.0.0.1:${server.port}/token?user=ada`)).status).toBe(200);
   expect((await fetch(`http://127.0.0.1:${server.port}/livez`)).status).toBe(200);
+  await expectDashboard(server.out());
   expect(await quorate('backup', 'chat.backup', '--node', 'my-chat-s-1')).toContain('Backed up');
   expect(await server.end('SIGTERM')).toBe(0);
 });
@@ -93,6 +103,7 @@ it('worker: passes its test, uses the key in .env, and stops on SIGTERM', async 
   const worker = await start(folder);
   await quorate('tasks', 'add', 'summaries', 'A text.', '--node', 'worker');
   await expect.poll(worker.out).toContain('Bearer sesame');
+  await expectDashboard(worker.out());
   expect(await worker.end('SIGTERM')).toBe(0);
 });
 
@@ -105,6 +116,7 @@ it('python: installs, passes its test, uses the key in .env, and stops on SIGTER
   const node = await start(folder);
   const reply = await quorate('call', 'notebook/ada', 'A text.', '--method', 'add', '--node', 'python');
   expect(reply).toContain('Bearer sesame');
+  await expectDashboard(node.out());
   expect(await node.end('SIGTERM')).toBe(0);
 });
 

@@ -143,8 +143,8 @@ async function sitesOf(
   if (health !== undefined) sites.push({ at: health, routes: {} });
   if (metrics !== undefined) sites.push({ at: metrics, routes: { ...measured?.routes } });
   if (dashboard !== undefined) {
-    const page = await import('../../integrations/web/dashboard.ts');
-    sites.push(await page.dashboard(dashboard, mesh, { started: given({ bootstrap }), mayChange: dashboardChanges }));
+    const { dashboardSite } = await import('../../integrations/dashboard/serve.ts');
+    sites.push(dashboardSite(dashboard, mesh, { started: given({ bootstrap }), changes: dashboardChanges }));
   }
   if (options.http !== undefined) {
     const { apiSite } = await import('../../integrations/clients/site.ts');

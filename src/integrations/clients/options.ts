@@ -1,9 +1,8 @@
 /** The options of `serveClients`, and what it returns. */
 import type { IncomingMessage, Server } from 'node:http';
-import { Server as NetServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import * as v from 'valibot';
-import { checkOptions, count, entries, type HttpOptions, type Settings } from '../http/options.ts';
+import { aServer, checkOptions, count, entries, type HttpOptions, type Settings } from '../http/options.ts';
 
 export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'onError'> {
   /**
@@ -39,14 +38,13 @@ export interface GatewaySettings extends Pick<Settings, 'token' | 'admin' | 'onE
   readonly maxConnections: number;
 }
 
-const aServer = 'must be a server of node:http or node:https, such as the result of app.listen()';
 const aPath = 'must be a path such as /v1/ws, without a slash at its end';
 const known = {
   token: entries.token,
   admin: entries.admin,
   onError: entries.onError,
   heartbeatMs: entries.heartbeatMs,
-  server: v.optional(v.custom<Server>((given) => given instanceof NetServer, aServer)),
+  server: v.optional(aServer),
   path: v.optional(v.pipe(v.string(aPath), v.regex(/^(\/[^/?#\s]+)+$/, aPath)), '/v1/ws'),
   maxConnections: count(20_000),
   keepKeysMs: count(3_600_000),

@@ -1,4 +1,6 @@
 /** The options of `httpHandler`, and their defaults. */
+import type { Server } from 'node:http';
+import { Server as NetServer } from 'node:net';
 import * as v from 'valibot';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -46,7 +48,16 @@ export type Settings = Omit<Filled, Unfilled> & Pick<HttpOptions, Unfilled>;
 
 const secret = 'must be a secret of at least 16 ASCII characters, without spaces';
 const aPrefix = "must be a path such as /mesh, without a slash at its end, or ''";
-const anOrigin = 'must be origins such as https://app.example, without a path';
+const someOrigins = 'must be origins such as https://app.example, without a path';
+export const anOrigin = (problem: string): v.GenericSchema<unknown, string> =>
+  v.pipe(
+    v.string(problem),
+    v.check((origin) => URL.parse(origin)?.origin === origin, problem),
+  );
+export const aServer = v.custom<Server>(
+  (given) => given instanceof NetServer,
+  'must be a server of node:http or node:https, such as the result of app.listen()',
+);
 export const count = (fallback: number): v.GenericSchema<unknown, number> => v.optional(wholeFrom(1).schema, fallback);
 const warn: Settings['onError'] = (error) => process.emitWarning(error);
 
@@ -56,16 +67,7 @@ export const entries = {
   prefix: v.optional(v.pipe(v.string(aPrefix), v.regex(/^(\/[^/?#\s]+)*$/, aPrefix))),
   trailingSlash: v.optional(v.boolean('must be true or false')),
   admin: v.optional(v.boolean('must be true or false'), false),
-  origins: v.optional(
-    v.array(
-      v.pipe(
-        v.string(anOrigin),
-        v.check((origin) => URL.parse(origin)?.origin === origin, anOrigin),
-      ),
-      anOrigin,
-    ),
-    [],
-  ),
+  origins: v.optional(v.array(anOrigin(someOrigins), someOrigins), []),
   maxBodyBytes: count(128 * 1024 * 1024),
   maxRequests: count(1_024),
   requestsPerSecond: count(5_000),
@@ -88,7 +90,11 @@ export function checkOptions<Entries extends v.ObjectEntries>(
   if (parsed.success) return parsed.output;
   const problems = parsed.issues.map((issue) => [v.getDotPath(issue), issue.message]);
   const list = problems.map((problem) => problem.join(' ')).join('; ');
-  throw new QuorateError('INVALID_ARGUMENT', `The options of the HTTP API are not valid: ${list}.`, {
-    fields: Object.fromEntries(problems),
-  });
+  throw new QuorateError(
+    'INVALID_ARGUMENT',
+    `The options of ${of === 'httpHandler' ? 'the HTTP API' : of} are not valid: ${list}.`,
+    {
+      fields: Object.fromEntries(problems),
+    },
+  );
 }

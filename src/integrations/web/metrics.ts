@@ -26,7 +26,7 @@ export function measured(): Measured {
     const body = ReadableStream.from([await last.bytes]);
     return new Response(body, { headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } });
   };
-  return { telemetry: { ...api, metrics }, routes: { '/metrics': { isOpen: true, answer } } };
+  return { telemetry: { ...api, metrics }, routes: { '/metrics': { answer } } };
 }
 
 /** Adds process metrics under the standard Prometheus names, so that generic dashboards work. */

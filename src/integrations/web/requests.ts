@@ -2,7 +2,7 @@
 
 import { isAscii } from 'node:buffer';
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { messageOf, QuorateError } from '../../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { measureJson } from '../../control/json-size.ts';
 import type { Mesh, Principal } from '../../index.ts';
 import type { HeapShare } from './heap-share.ts';
@@ -81,4 +81,11 @@ export async function readJsonText(request: Pick<Request, 'headers' | 'body'>, l
   const text = await readText(request, limits);
   limits.share.take(measureJson(text).memoryBytes);
   return text;
+}
+
+/** Returns the response to an error of `readJsonText`. Rethrows any other. */
+export function refusalOfBody(error: unknown): Response {
+  if (!isQuorateError(error)) throw error;
+  const status = error.code === 'PAYLOAD_TOO_LARGE' ? 413 : error.code === 'RATE_LIMITED' ? 429 : 400;
+  return new Response(`${error.message}\n`, { status });
 }

@@ -5,23 +5,21 @@
  * `Host` header must be a name that an attacker cannot control, and `Origin`, if present, must be this server.
  */
 import { once } from 'node:events';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { type Duplex, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import { HeapShare } from './heap-share.ts';
 import { IncomingBody } from './incoming-body.ts';
-import { hasToken, readJsonText } from './requests.ts';
+import { hasToken, readJsonText, refusalOfBody } from './requests.ts';
 
 /** Answers a request. Its `signal` aborts when the client goes away. */
 export type Answer = (request: Request) => Response | Promise<Response>;
 
 export interface Route {
   readonly answer: Answer;
-  /** Whether the route can be used without the token. */
-  readonly isOpen?: boolean;
   /**
    * Whether the route checks a token of its own before it reads the body, and bounds that. It gets every request, from
    * any host name and origin, with the body as a stream.
@@ -64,14 +62,7 @@ export async function serveWeb(options: WebOptions): Promise<WebServer> {
   const { limitedServer } = await import('./connections.ts');
   const { port, host = '127.0.0.1', clientTimeoutMs = 30_000 } = options;
   const server = limitedServer(clientTimeoutMs, options.maxConnections);
-  server.on('request', (incoming, outgoing) => {
-    if (incoming.socket.destroyed) return;
-    // A client may disconnect at any time, or send a request that is not valid.
-    serve(options, incoming, outgoing).catch((error) => {
-      if (outgoing.headersSent) outgoing.destroy();
-      else outgoing.writeHead(500).end(`This could not be answered: ${messageOf(error)}\n`);
-    });
-  });
+  server.on('request', (incoming, outgoing) => respond(options, incoming, outgoing));
   if (options.sockets !== undefined) server.on('upgrade', options.sockets.upgrade);
   server.listen(port, host);
   await once(server, 'listening').catch((cause: NodeJS.ErrnoException) => {
@@ -104,7 +95,26 @@ function reachableAs(host: string): string {
   return isIP(host) === 6 ? `[${host}]` : host;
 }
 
-async function serve(options: WebOptions, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+/** Returns where a browser on this machine reaches a server, or `''` if it does not listen on a port. */
+export function originOf(server: Server): string {
+  const at = server.address();
+  if (at === null || typeof at === 'string') return '';
+  return `${'setSecureContext' in server ? 'https' : 'http'}://${reachableAs(at.address)}:${at.port}`;
+}
+
+type Routing = Pick<WebOptions, 'host' | 'routes' | 'token' | 'maxBodyBytes'>;
+
+/** Answers one request of a `node:http` server by these routes. */
+export function respond(options: Routing, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  if (incoming.socket.destroyed) return;
+  // A client may disconnect at any time, or send a request that is not valid.
+  serve(options, incoming, outgoing).catch((error) => {
+    if (outgoing.headersSent) outgoing.destroy();
+    else outgoing.writeHead(500).end(`This could not be answered: ${messageOf(error)}\n`);
+  });
+}
+
+async function serve(options: Routing, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   const body = new IncomingBody(incoming, outgoing);
   const response = await answer(options, body, incoming, outgoing);
   const headers = {
@@ -130,7 +140,7 @@ async function serve(options: WebOptions, incoming: IncomingMessage, outgoing: S
 const maxSkipped = { stranger: 512 * 1024, client: 512 * 1024 * 1024 };
 
 async function answer(
-  options: WebOptions,
+  options: Routing,
   body: IncomingBody,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
@@ -155,7 +165,7 @@ async function answer(
     return refusal(403, `The host name ${printableHost(asked)} is not allowed. Use an IP address.`);
   if (origin !== undefined && originHost(origin) !== asked)
     return refusal(403, 'Requests from pages of other origins are not allowed.');
-  if (token !== undefined && route?.isOpen !== true && !hasToken(authorization, token)) {
+  if (token !== undefined && !hasToken(authorization, token)) {
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
   }
   if (route === undefined) return refusal(404, `Not found. Available paths: ${Object.keys(routes).join(', ')}`);
@@ -168,8 +178,7 @@ async function answer(
   try {
     text = await readJsonText(request, { maxBytes: maxBodyBytes, share });
   } catch (error) {
-    if (!isQuorateError(error)) throw error;
-    return refusal(error.code === 'PAYLOAD_TOO_LARGE' ? 413 : error.code === 'RATE_LIMITED' ? 429 : 400, error.message);
+    return refusalOfBody(error);
   }
   return route.answer(new Request(request, { body: Buffer.from(text) }));
 }

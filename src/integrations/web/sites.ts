@@ -40,8 +40,8 @@ export const anyListenAddress: Kind<ListenAddress> = {
   parse: listenAddress.parse,
 };
 
-/** The routes that one flag enables. Without a token, they are all public. */
-export interface Site extends Pick<WebOptions, 'routes' | 'token' | 'maxConnections' | 'sockets'> {
+/** The routes that one flag enables. A route that is not public checks its own token. */
+export interface Site extends Pick<WebOptions, 'routes' | 'maxConnections' | 'sockets'> {
   readonly at: ListenAddress;
   /** The path of the page to open in a browser. */
   readonly page?: string;
@@ -63,12 +63,11 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
   const servers: SiteServer[] = [];
   try {
     for (const together of places.values()) {
-      const routes = Object.assign(healthRoutes(mesh), ...together.map(routesOf));
-      const token = together.find((site) => site.token !== undefined)?.token;
+      const routes = Object.assign(healthRoutes(mesh), ...together.map((site) => site.routes));
       const [{ at }] = together as [Site];
       const page = together.find((site) => site.page !== undefined)?.page;
       const { api, maxConnections, sockets } = together.find((site) => site.api !== undefined) ?? {};
-      const server = await serveWeb({ ...at, routes, token, maxConnections, sockets });
+      const server = await serveWeb({ ...at, routes, maxConnections, sockets });
       const path = '/metrics' in routes ? '/metrics' : '/readyz';
       servers.push({ ...server, api, path, page: page && `${server.address}${page}` });
     }
@@ -79,12 +78,6 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
   }
 }
 
-/** Returns the routes of a site. Routes without a token stay public even if another site on the port has one. */
-function routesOf({ routes, token }: Site): WebOptions['routes'] {
-  if (token !== undefined) return routes;
-  return Object.fromEntries(Object.entries(routes).map(([path, route]) => [path, { ...route, isOpen: true }]));
-}
-
 /** Returns the routes for liveness and readiness. With `?verbose`, a response also lists the findings and their advice. */
 function healthRoutes(mesh: Pick<Mesh, 'health'>): WebOptions['routes'] {
   const answer = (isWell: boolean, word: string, request: Request): Response => {
@@ -93,8 +86,8 @@ function healthRoutes(mesh: Pick<Mesh, 'health'>): WebOptions['routes'] {
     return new Response(`${lines.join('\n')}\n`, { status: isWell ? 200 : 503 });
   };
   return {
-    '/livez': { isOpen: true, answer: (request) => answer(mesh.health().alive, 'alive', request) },
-    '/readyz': { isOpen: true, answer: (request) => answer(mesh.health().ready, 'ready', request) },
+    '/livez': { answer: (request) => answer(mesh.health().alive, 'alive', request) },
+    '/readyz': { answer: (request) => answer(mesh.health().ready, 'ready', request) },
   };
 }
 

@@ -15,7 +15,7 @@ afterEach(() => server.stop());
 
 const routes: WebOptions['routes'] = {
   '/': { answer: () => new Response('all') },
-  '/open': { isOpen: true, answer: () => new Response('open') },
+  '/open': { answer: () => new Response('open') },
   '/echo/': { answer: async (asked) => new Response(`${new URL(asked.url).pathname} ${await asked.text()}`) },
 };
 
@@ -94,13 +94,12 @@ it('is called by the public name that it was told to listen on', async () => {
   expect(await (await fetch(server.address)).text()).toBe('all');
 });
 
-it('answers only open routes without the token', async () => {
+it('answers nothing without the token, if it has one', async () => {
   server = await serveWeb({ port: 0, token: 'open sesame', routes });
   expect(await ask({})).toMatch(/^401 Send the token/);
   expect(await ask({ path: '/nothing' })).toMatch(/^401/);
   expect(await ask({ headers: { authorization: 'Bearer guess' } })).toMatch(/^401/);
   expect(await ask({ headers: { authorization: 'Bearer open sesame' } })).toBe('200 all');
-  expect(await ask({ path: '/open' })).toBe('200 open');
 });
 
 it('reads no more than it was told', async () => {
@@ -276,12 +275,12 @@ it('passes a large body on unchanged', async () => {
 
 it('takes a body in a few pieces, but not in a flood of tiny ones', async () => {
   server = await serveWeb({ port: 0, routes, token: 'secret', clientTimeoutMs: 3_600_000 });
-  const post = (path: string, pieces: number): string =>
-    `POST ${path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\na\r\n'.repeat(pieces)}`;
+  const post = (path: string, pieces: number, token = 'secret'): string =>
+    `POST ${path} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${token}\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\na\r\n'.repeat(pieces)}`;
   const [answer] = await once(await stranger(`${post('/open', 20)}0\r\n\r\n`), 'data');
   expect(String(answer)).toMatch(/^HTTP\/1.1 200/);
   await closed(await stranger(post('/open', 1_000)));
-  await closed(await stranger(post('/refused', 1)));
+  await closed(await stranger(post('/refused', 1, 'guess')));
 });
 
 it('says why it cannot listen', async () => {

@@ -33,7 +33,7 @@ it('says that a node is alive and ready, until it stops', async () => {
 it('says why it is not ready, and what to do', async () => {
   const finding = { ...unready('disk', 'the disk is full', 'Free some room.'), since: 0 };
   const health = (): NodeHealth => ({ alive: true, ready: false, findings: [finding] });
-  const [address] = await serve({ health }, { at: { port: 0 }, routes: {}, token: 'open sesame' });
+  const [address] = await serve({ health }, { at: { port: 0 }, routes: {} });
   expect(await ask(`${address}/readyz`)).toBe('503 not ready\n');
   const all = '503 not ready\n✗ disk: the disk is full (since 1970-01-01T00:00:00.000Z)\n  → Free some room.\n';
   expect(await ask(`${address}/readyz?verbose`)).toBe(all);

@@ -8,9 +8,8 @@ import { type Accusation, type ControlServer, serveControl } from '../../../admi
 import { printable } from '../../../base/reporting/printable.ts';
 import type { Terminal } from '../../../control/shell/terminal.ts';
 import { paint, plural } from '../../../control/text.ts';
+import { type Dashboard, serveDashboard } from '../../../http.ts';
 import { createMesh, isQuorateError, type Logger, type Mesh } from '../../../index.ts';
-import { dashboard } from '../../../integrations/web/dashboard.ts';
-import { type SiteServer, serveSites } from '../../../integrations/web/sites.ts';
 import { exitCodes } from '../../exit-codes.ts';
 import { type DemoProcess, DemoProcesses } from '../processes.ts';
 import { prepareProgram, temporaryFolder } from '../program.ts';
@@ -92,7 +91,7 @@ class Demo {
   readonly #started = performance.now();
   #mesh: Mesh | undefined;
   #control: ControlServer | undefined;
-  #web: readonly SiteServer[] = [];
+  #dashboard: Dashboard | undefined;
   #indexers: readonly DemoProcess[] = [];
   #killed: { readonly victim: DemoProcess; readonly agent: string; readonly at: number } | undefined;
   #noticedMs: number | undefined;
@@ -134,7 +133,7 @@ class Demo {
   }
 
   async stop(): Promise<void> {
-    for (const server of this.#web) await server.stop();
+    await this.#dashboard?.close();
     await this.#control?.stop();
     await this.#mesh?.stop();
   }
@@ -152,8 +151,8 @@ class Demo {
     });
     this.#mesh = mesh;
     this.#control = await this.#serveControl(mesh);
-    this.#web = await serveSites(mesh, [await dashboard({ port: 0 }, mesh, { started: {}, mayChange: false })]);
-    for (const { page } of this.#web) this.#view.event(`see it at ${paint.cyan(page ?? '')}`);
+    this.#dashboard = await serveDashboard(mesh);
+    this.#view.event(`see it at ${paint.cyan(this.#dashboard.url)}`);
     const bootstrap = mesh.status().addresses.slice(0, 1);
     const { indexers, paceMs } = this.#options;
     this.#view.event(`${indexers} more processes start, and join this one`);
