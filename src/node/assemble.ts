@@ -159,14 +159,14 @@ export async function assemble<Custom>(
     },
     onError: of('outbox').onError,
   });
-  const archive = new OrderedDocuments({
+  const updateLog = new OrderedDocuments({
     clock: of('documents').clock,
     entries: stores.entries,
     client: () => coordination.store.client,
     status: () => coordination.coordination.status(),
   });
   // Stopped after messaging, because running calls may still edit documents.
-  const documents = documentsOver(of('documents'), platform, { entries: stores.entries, archive });
+  const documents = documentsOver(of('documents'), platform, { entries: stores.entries, updateLog });
   const messaging: LocalMessaging = platform.messaging({
     self,
     registry: agents,
@@ -185,7 +185,7 @@ export async function assemble<Custom>(
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
   await documents.start();
   await platform.join();
-  archive.onJoined();
+  updateLog.onJoined();
   lifecycle.add('durable documents', () => documents.drain());
   await documents.review();
 
@@ -226,7 +226,7 @@ export async function assemble<Custom>(
           infrastructure,
           alarms: new MeshAlarms(coordination.store, (agent) => messaging.dispatcher.has(agent), warn),
           streams,
-          documents: archive.resources,
+          documents: updateLog.resources,
           workflows,
           entries: stores.entries,
           registry: agents,
@@ -324,7 +324,7 @@ export async function assemble<Custom>(
 function documentsOver<Custom>(
   { options, clock, rng, lifecycle, onError }: Assembly<Custom>,
   platform: Platform<Custom>,
-  parts: Pick<DocumentsParts, 'entries' | 'archive'>,
+  parts: Pick<DocumentsParts, 'entries' | 'updateLog'>,
 ): MeshDocuments {
   const { logger } = options;
   const documents = platform.documents(

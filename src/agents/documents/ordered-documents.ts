@@ -4,7 +4,7 @@ import { ignoring } from '../../base/catching.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
-import type { Appended, DocumentArchive, Standing, UpdatesPage, Write } from '../../protocols/documents/archive.ts';
+import type { Appended, Standing, UpdateLog, UpdatesPage, Write } from '../../protocols/documents/update-log.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
@@ -29,7 +29,7 @@ export interface OrderedDocumentsParts {
 /** How long a node that has joined may take to see its validators. */
 const startingMs = 1_000;
 
-export class OrderedDocuments implements DocumentArchive {
+export class OrderedDocuments implements UpdateLog {
   readonly #parts: OrderedDocumentsParts;
   #startedBy = 0;
 

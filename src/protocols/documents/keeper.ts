@@ -10,10 +10,10 @@ import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { type DocumentArchive, unavailable } from './archive.ts';
 import type { DocumentCopy } from './copies/document-copy.ts';
 import { Handle } from './handle.ts';
 import { generationIn, nameIn } from './keys.ts';
+import { type UpdateLog, unavailable } from './update-log.ts';
 
 /** When changes are sent unless somebody waits. A peer normally sends its own first. */
 const sendAfterMs = { own: 100, ofPeer: 2_000, failed: 2_000 };
@@ -27,7 +27,7 @@ const reachMs = 250;
 export const ofGuest: unique symbol = Symbol();
 
 export interface KeeperParts {
-  readonly archive: DocumentArchive;
+  readonly updateLog: UpdateLog;
   readonly clock: Clock;
   readonly onDeleted: (key: string) => void;
 }
@@ -87,15 +87,15 @@ export class Keeper {
 
   /** Exchanges changes. Unless `isRequired`, it waits only while validators are there, and fails only by a deletion. */
   async sync(isRequired: boolean): Promise<void> {
-    const { archive, clock } = this.#parts;
+    const { updateLog, clock } = this.#parts;
     if (isRequired) return this.#round();
-    if (!archive.isReachable()) return this.#sendIn(sendAfterMs.failed);
+    if (!updateLog.isReachable()) return this.#sendIn(sendAfterMs.failed);
     const ended = this.#round().then(
       () => true,
       // Another failure is in `problem`, and the round is repeated.
       (error: unknown) => !isDeleted(error) || Promise.reject(error),
     );
-    while ((await within(clock, reachMs, ended)) === undefined) if (!archive.isReachable()) return;
+    while ((await within(clock, reachMs, ended)) === undefined) if (!updateLog.isReachable()) return;
   }
 
   /** As `sync`, if there is anything to send. */
@@ -145,19 +145,19 @@ export class Keeper {
   }
 
   async #exchange(): Promise<void> {
-    const { archive } = this.#parts;
+    const { updateLog } = this.#parts;
     const target = { name: nameIn(this.#key), generation: generationIn(this.#key) };
     for (;;) {
       await this.#read();
       const update = this.#missing();
       if (update === undefined) return;
-      const appended = await archive.append({ ...target, after: this.#position, update });
+      const appended = await updateLog.append({ ...target, after: this.#position, update });
       if (appended === undefined) continue;
       this.#unsent = [];
       if (appended.previous === this.#position) this.#position = appended.position;
       else await this.#read();
       if (appended.bytes > 2 * this.#copy.bytes + leastSavedBytes)
-        await archive.compact({ ...target, after: this.#position, update: Y.encodeStateAsUpdate(this.#theirs) });
+        await updateLog.compact({ ...target, after: this.#position, update: Y.encodeStateAsUpdate(this.#theirs) });
       return;
     }
   }
@@ -165,7 +165,7 @@ export class Keeper {
   async #read(): Promise<void> {
     const name = nameIn(this.#key);
     for (let isAtEnd = false; !isAtEnd; ) {
-      const page = await this.#parts.archive.read(name, this.#position);
+      const page = await this.#parts.updateLog.read(name, this.#position);
       if (page.generation > generationIn(this.#key)) {
         this.#parts.onDeleted(this.#key);
         throw deleted(name);

@@ -7,15 +7,15 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { orderingOptions } from '../store/store.ts';
-import type { DocumentArchive } from './archive.ts';
 import type { DocumentStore } from './copies/document-store.ts';
 import type { DocumentSyncOptions, OpenDocumentOptions } from './documents.ts';
 import { generationIn } from './keys.ts';
 import { maxNameBytes } from './limits.ts';
+import type { UpdateLog } from './update-log.ts';
 
 export interface DocumentsParts {
   readonly entries: SharedEntries;
-  readonly archive: DocumentArchive;
+  readonly updateLog: UpdateLog;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly logger: Logger;

@@ -6,7 +6,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../../p2p/network.ts';
 import type { OrderingOptions } from '../store/options.ts';
-import { type Standing, unavailable } from './archive.ts';
 import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
@@ -25,6 +24,7 @@ import { Review } from './review.ts';
 import { Room, type RoomParts } from './room.ts';
 import { openChannel } from './route.ts';
 import { Standings } from './standings.ts';
+import { type Standing, unavailable } from './update-log.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
@@ -52,7 +52,7 @@ export class Provider {
   #isStopping = false;
 
   constructor(parts: DocumentsParts, holders: Holders) {
-    const { clock, rng, logger, onError, entries, member, archive } = parts;
+    const { clock, rng, logger, onError, entries, member, updateLog } = parts;
     this.#parts = parts;
     this.#holders = holders;
     this.store =
@@ -63,16 +63,16 @@ export class Provider {
         log: (level, message, data) => logger[level](message, data),
         onError: (error) => onError(error, 'documents'),
       });
-    this.#standings = new Standings(archive, this.store.unmarked);
+    this.#standings = new Standings(updateLog, this.store.unmarked);
     this.review = new Review({
-      ...{ archive, standings: this.#standings, clock, held: holders.held },
+      ...{ updateLog, standings: this.#standings, clock, held: holders.held },
       drop: (key) => this.#drop(key),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
     this.guests = new Guests((name, signal) => this.#host(name, signal), clock);
     const report = reportUnless(onError, 'removing a document', 'STOPPED');
     this.#roomParts = {
-      ...{ store: this.store, holders, archive, clock, rng, logger, onError },
+      ...{ store: this.store, holders, updateLog, clock, rng, logger, onError },
       onDeleted: (key) => void this.#drop(key).catch((error) => this.review.problems.set(key, messageOf(error))),
       onEmpty: (key) => void this.#remove(key).catch(report),
       onAhead: (key, problem) =>
@@ -117,7 +117,7 @@ export class Provider {
 
   async delete(name: string, options: OrderingOptions): Promise<boolean> {
     const keys = this.#holders.keysOf(name);
-    const wasDurable = await this.#parts.archive.delete(name, options);
+    const wasDurable = await this.#parts.updateLog.delete(name, options);
     await Promise.all(keys.map((key) => this.#drop(key)));
     return wasDurable || keys.length > 0;
   }
@@ -136,12 +136,12 @@ export class Provider {
 
   /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */
   async #find({ name, durable, waitMs, signal }: Opening): Promise<{ key: string; isDurable: boolean }> {
-    const { archive } = this.#parts;
-    await untilAborted(archive.whenStarted(), signal);
-    const isOfAgent = archive.isOfAgent(name);
+    const { updateLog } = this.#parts;
+    await untilAborted(updateLog.whenStarted(), signal);
+    const isOfAgent = updateLog.isOfAgent(name);
     let found: Standing[] | undefined;
     if (durable) found = await this.#standings.look([name], { signal });
-    else if (archive.isReachable()) {
+    else if (updateLog.isReachable()) {
       const timeoutMs = isOfAgent ? Math.min(Math.max(waitMs, askMs), longestLookMs) : askMs;
       found = await this.#standings.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
     }

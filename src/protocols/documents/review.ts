@@ -6,15 +6,15 @@ import { isOneOf } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { type DocumentArchive, type Standing, unavailable } from './archive.ts';
 import { generationIn, nameIn } from './keys.ts';
 import type { Standings } from './standings.ts';
+import { type Standing, type UpdateLog, unavailable } from './update-log.ts';
 
 /** The pause between two reviews of all copies, which grows with their number, and that after a failure. */
 const reviewMs = { least: 30_000, perCopy: 30, again: 2_000 };
 
 export interface ReviewParts {
-  readonly archive: DocumentArchive;
+  readonly updateLog: UpdateLog;
   readonly standings: Standings;
   readonly clock: Clock;
   readonly held: ReadonlySet<string>;
@@ -43,7 +43,7 @@ export class Review {
   /** Idempotent. */
   start(): void {
     if (this.#unsubscribe !== undefined || this.#hasStopped) return;
-    this.#unsubscribe = this.#parts.archive.onDeleted((prefix) => this.#addAll(prefix));
+    this.#unsubscribe = this.#parts.updateLog.onDeleted((prefix) => this.#addAll(prefix));
     this.#addAll('');
   }
 
@@ -70,8 +70,8 @@ export class Review {
   }
 
   async #run(): Promise<void> {
-    const { archive, standings, drop, handIn } = this.#parts;
-    if (this.#isRunning || !archive.isReachable()) return this.#runIn(reviewMs.again);
+    const { updateLog, standings, drop, handIn } = this.#parts;
+    if (this.#isRunning || !updateLog.isReachable()) return this.#runIn(reviewMs.again);
     const keys = [...this.#due];
     this.#due.clear();
     this.#isRunning = true;
@@ -85,7 +85,7 @@ export class Review {
         else this.problems.delete(key);
       }
       for (const [key, last] of durable) {
-        if (this.#hasStopped || !archive.isReachable()) this.add(key);
+        if (this.#hasStopped || !updateLog.isReachable()) this.add(key);
         else await this.#settle(key, () => handIn(key, last));
       }
     });

@@ -3,25 +3,25 @@
  * no agent adopts one by its name, and takes it along when it is deleted.
  */
 import type { OrderingOptions } from '../store/options.ts';
-import type { DocumentArchive, Standing } from './archive.ts';
+import type { Standing, UpdateLog } from './update-log.ts';
 
 export class Standings {
-  readonly #archive: DocumentArchive;
+  readonly #updateLog: UpdateLog;
   /** Names leave this set when the validators have refused to exempt them. */
   readonly #unmarked: Set<string>;
 
-  constructor(archive: DocumentArchive, unmarked: Set<string>) {
-    this.#archive = archive;
+  constructor(updateLog: UpdateLog, unmarked: Set<string>) {
+    this.#updateLog = updateLog;
     this.#unmarked = unmarked;
   }
 
   async look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]> {
     const unreported = (found: Standing[]): string[] =>
       names.filter((name, at) => this.#unmarked.has(name) && !found[at]?.isExempt);
-    const before = await this.#archive.look(names, options);
+    const before = await this.#updateLog.look(names, options);
     const due = unreported(before);
-    if (due.length === 0 || !(await this.#archive.exempt(due, options))) return before;
-    const after = await this.#archive.look(names, options);
+    if (due.length === 0 || !(await this.#updateLog.exempt(due, options))) return before;
+    const after = await this.#updateLog.look(names, options);
     for (const name of unreported(after)) this.#unmarked.delete(name);
     return after;
   }
@@ -29,6 +29,6 @@ export class Standings {
   /** Whether the validators should keep a document. `standing` is undefined if they have not answered. */
   isDurable(name: string, standing: Standing | undefined): boolean {
     const isExempt = standing === undefined ? this.#unmarked.has(name) : standing.isExempt;
-    return standing?.isDurable === true || (!isExempt && this.#archive.isOfAgent(name));
+    return standing?.isDurable === true || (!isExempt && this.#updateLog.isOfAgent(name));
   }
 }

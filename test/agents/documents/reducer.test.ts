@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { DocumentsReducer } from '../../../src/agents/documents/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import type { UpdatesPage } from '../../../src/protocols/documents/archive.ts';
+import type { UpdatesPage } from '../../../src/protocols/documents/update-log.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 
 const decoded = (bytes: Uint8Array) => (decodeValue(bytes) as { value: unknown }).value as unknown[];

@@ -1,4 +1,4 @@
-/** What documents need from the validators. */
+/** What documents need from the validators: each document's updates, in their order. */
 import type { OrderingOptions } from '../store/options.ts';
 
 export interface Standing {
@@ -32,7 +32,7 @@ export interface Appended {
   readonly bytes: number;
 }
 
-export interface DocumentArchive {
+export interface UpdateLog {
   isReachable(): boolean;
   /** Resolves when `isReachable` can be believed, which takes a moment after the start. */
   whenStarted(): Promise<void>;
