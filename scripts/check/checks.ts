@@ -25,7 +25,6 @@ const lint: Check = { name: 'lint', command: ['biome', 'check', '--error-on-warn
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
   { name: 'examples', command: script('run-examples'), needs: [build] },
-  { name: 'tool-types', command: ['tsc', ...incremental] },
   { name: 'page-types', command: ['tsc', '-p', 'tsconfig.browser.json'] },
   // Biome interprets this one plugin, which takes about as long as all of `lint`.
   { name: 'catches', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'src'] },
@@ -58,6 +57,8 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     { name: 'package-all', command: script('check-package'), needs: [build] },
     { name: 'python-all', command: script('check-python', '--all'), needs: [build] },
     { name: 'docs', command: ['npm', 'run', 'docs'] },
+    // The wider form of `types`. It cannot reuse what that one has found, so only a release pays for it.
+    { name: 'tool-types', command: ['tsc'] },
     lint,
     ...inSlowAndRelease,
     { name: 'mutations', command: script('mutations-pbft'), tier: 'release' },
