@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { defineAssistant } from '../../../src/cli/demo/story/assistant.ts';
+import { assistantWith } from '../../../src/cli/demo/story/assistant.ts';
 import type { Hosts } from '../../../src/cli/demo/story/hosts.ts';
 import { Narrator } from '../../../src/cli/demo/story/narrator.ts';
 import { type Services, serveServices, servicesAt } from '../../../src/cli/demo/story/services.ts';
@@ -31,7 +31,7 @@ async function play(fault: Fault, printed: string[]): Promise<void> {
     ...first,
     model: (agent, signal) => (killed.signal.aborted ? second.model(agent, signal) : first.model(agent, killed.signal)),
   };
-  defineAssistant(mesh, { ...real, ...fault.services?.(real) });
+  mesh.agents.host(assistantWith({ ...real, ...fault.services?.(real) }));
   const hosts: Hosts = {
     start: async () => [`ws://127.0.0.1:${(server.address() as AddressInfo).port}`],
     grant: (grant) => mesh.access.grant({ ...grant, ...fault.grant }),

@@ -9,7 +9,7 @@ import { ensureNodeKey } from '../../../admin.ts';
 import { serveClients } from '../../../http.ts';
 import { type AccessGrant, createMesh } from '../../../index.ts';
 import type { Started } from '../processes.ts';
-import { defineAssistant } from './assistant.ts';
+import { assistantWith } from './assistant.ts';
 import type { HostSettings, Join, Joined } from './hosts.ts';
 import { servicesAt } from './services.ts';
 
@@ -38,7 +38,7 @@ const mesh = await createMesh({
   discover: false,
   archive: false,
 });
-defineAssistant(mesh, servicesAt(servicesUrl, name));
+mesh.agents.host(assistantWith(servicesAt(servicesUrl, name)));
 flushCompileCache(); // For the next host. Node.js would write it at the exit, but this process gets killed.
 
 const server = createServer();
