@@ -3,32 +3,25 @@
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { type AgentContext, createMesh } from 'quorate';
+import { createMesh, defineAgent } from 'quorate';
 
-class Account {
-  #balance: number;
-  readonly #save: (balance: number) => Promise<void>;
-
-  constructor({ state = 0, save }: AgentContext<number>) {
-    this.#balance = state;
-    this.#save = save;
-  }
-
-  async deposit(amount: number): Promise<{ balance: number; pid: number }> {
-    const balance = this.#balance + amount;
-    this.#balance = balance;
-    await this.#save(balance); // Other deposits may come in meanwhile.
-    return { balance, pid: process.pid };
-  }
-}
+const account = defineAgent({
+  name: 'account',
+  state: { balance: 0 },
+  actions: {
+    deposit({ state }, amount: number) {
+      state.balance += amount;
+    },
+  },
+  queries: { statement: ({ state }) => ({ balance: state.balance, pid: process.pid }) },
+});
 
 await using mesh = await createMesh({ mode: 'cluster', mesh: 'example-accounts' });
-const account = (customer: string) => mesh.agents.get<Account>('account', customer);
+const accounts = mesh.agents.host(account);
 const customers = ['acme', 'globex', 'hooli', 'initech', 'stark', 'umbrella'];
 
-mesh.agents.define('account', (context: AgentContext<number>) => new Account(context));
 // Each process has a teller, which deposits 10 for every customer.
-const teller = () => async () => void (await Promise.all(customers.map((customer) => account(customer).deposit(10))));
+const teller = () => async () => void (await Promise.all(customers.map((name) => accounts.get(name).deposit(10))));
 mesh.agents.define('teller', teller, { onEveryNode: true });
 
 if (process.send !== undefined) {
@@ -39,7 +32,7 @@ if (process.send !== undefined) {
   for await (const { record } of mesh.registry.watch({ kind: 'teller' })) if (tellers.add(record.id).size === 5) break;
   for await (const answer of mesh.callAll({ kind: 'teller' }, null)) assert.ok(answer.ok);
   for (const customer of customers) {
-    const { balance, pid } = await account(customer).deposit(0);
+    const { balance, pid } = await accounts.get(customer).statement();
     console.log(`${customer} has ${balance}, kept by process ${pid}`);
     assert.equal(balance, 50);
   }

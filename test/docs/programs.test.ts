@@ -107,7 +107,17 @@ async function stop({ child }: Program): Promise<void> {
 }
 
 /** Programs that need others beside them, or arguments: each has a test of its own. */
-const withOthers = ['agent.mjs', 'host.ts', 'request.ts', 'approve.ts', 'hybrid.ts', 'office.ts', 'till.ts', 'node.ts'];
+const withOthers = [
+  'agent.mjs',
+  'support.ts',
+  'host.ts',
+  'request.ts',
+  'approve.ts',
+  'hybrid.ts',
+  'office.ts',
+  'till.ts',
+  'node.ts',
+];
 
 test('no program hides another of the same name, and each in Python has a name', () => {
   expect(whole.map(({ name }) => name)).toEqual([...programs.keys()]);
@@ -143,7 +153,7 @@ describe('a program', () => {
   test('the refund of the tutorial is checked by one host, and paid by the other', async () => {
     const site = { QUORATE_STATE_DIR: join(directory, 'tutorial') };
     const hosts = [run('host.ts', [], site), run('host.ts', [], site)];
-    for (const host of hosts) expect(await host.line()).toBe('ready');
+    for (const host of hosts) expect(await host.line()).toMatch(/^ready at http:.*#token=/);
     expect(await run('request.ts', [], site).rest()).toBe(printed.get('request.ts'));
     const lines = hosts.map(async ({ child, line }) => ({ child, text: await line() }));
     const { child } = await Promise.race(lines);
