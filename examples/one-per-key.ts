@@ -27,6 +27,7 @@ mesh.agents.define('teller', teller, { onEveryNode: true });
 if (process.send !== undefined) {
   if (process.connected) await once(process, 'disconnect');
 } else {
+  await mesh.agents.deleteAll('account'); // Those of an earlier run are still on disk.
   const others = [2, 3, 4, 5].map(() => fork(import.meta.filename));
   const tellers = new Set<string>();
   for await (const { record } of mesh.registry.watch({ kind: 'teller' })) if (tellers.add(record.id).size === 5) break;
