@@ -52,7 +52,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
     throw new QuorateError('NOT_PERMITTED', message, { name });
   };
   return {
-    host: refuse('define'),
+    host: refuse('host'),
     define: refuse('define'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),
