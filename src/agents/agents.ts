@@ -127,7 +127,13 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *   the kind have it, and only if their ids are `KIND/KEY`.
    */
   readonly idleMs?: number;
-  /** The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined. */
+  /**
+   * The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined.
+   *
+   * @remarks
+   * An existing agent gets the default of a new field, also in nested objects, if it has saved since release 0.2.0 was
+   * replaced. A field that the agent has removed stays away.
+   */
   readonly initialState?: State;
   /**
    * Returns what watchers may see of a stored state. Any host may call it, so use only the state. Needs `idleMs`.
@@ -138,7 +144,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
    */
   publish?(state: NoInfer<State>): View;
   /**
-   * Raise it when the shape of the state changes. Once an agent has saved or accepted a durable call under this
+   * Raise it when a field of the state changes its name or its meaning. Once an agent has saved or accepted a durable call under this
    * version, hosts with a lower one do not run it. An agent with `idleMs` then wakes on a newer host, and any other
    * fails to start on an older one. `flow.version` is the version under which a durable call was accepted. Default 1.
    */
@@ -287,6 +293,8 @@ export interface AgentKind<Api = AnyApi, View = unknown> extends AsyncDisposable
 export interface KeyedMessaging extends Pick<Messaging, 'call' | 'stream'> {
   /** Whether its kind has the options that durable methods need. */
   readonly mayBeDurable: boolean;
+  /** Whether a caller's mistake is an error, as for the kinds of `defineAgent`. */
+  readonly isStrict?: boolean;
 }
 
 /**

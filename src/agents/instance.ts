@@ -6,6 +6,7 @@
 
 import { isOneOf, whenSettled } from '../base/catching.ts';
 import type { OnThrown } from '../base/reporting/log.ts';
+import type { Warn } from '../base/reporting/warn-once.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
 import { type Clock, pause } from '../base/runtime/clock.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
@@ -34,6 +35,7 @@ export interface InstanceParts {
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
+  readonly warn?: Warn | undefined;
 }
 
 export interface InstanceOwner {
@@ -92,6 +94,7 @@ export class AgentInstance {
   readonly #left = Promise.withResolvers<void>();
   #store: StateStore | undefined;
   #handler: AgentHandler | undefined;
+  #memory: Memory | undefined;
   #runner: AgentRunner | undefined;
   #registration: Registration | undefined;
   #starting: Promise<void> | undefined;
@@ -206,12 +209,14 @@ export class AgentInstance {
       this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${config.startTimeoutMs} ms).`)),
     );
     const make = async (): Promise<AgentHandler> => {
-      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.client);
+      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.client, this.#parts.warn);
       const handler = await factory(this.#context(input, memory.open(state), memory));
       // After an abort, nobody waits for this handler any more.
       if (signal.aborted) await this.#dispose(handler);
       else this.#handler = handler;
       if (!this.#isStopping) this.#runner = this.#parts.durable.attach(config, handler, memory);
+      memory.onMade();
+      this.#memory = memory;
       return handler;
     };
     try {
@@ -297,6 +302,7 @@ export class AgentInstance {
     }
     // A save counts even if the agent has not awaited it.
     await this.#store?.saving;
+    if (drain === 'mailbox') this.#memory?.warnIfUnsaved();
     this.#isStoreReleased = true;
     const released = this.#store?.release(release);
     // A release takes a quorum. If the instance stays registered, its successor does the waiting.

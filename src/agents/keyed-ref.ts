@@ -8,6 +8,7 @@ import { offeredKey, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
 import { checkCall, checked, text } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../base/errors.ts';
+import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
 import { pause } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
@@ -16,12 +17,12 @@ import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messa
 import { maxKeyBytes } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
-import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
+import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../protocols/messaging/ref.ts';
 import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
 import type { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type { WorkflowRun } from '../work/workflows/workflows.ts';
 import type { KeyedMessaging, StartedAgent } from './agents.ts';
-import type { DurableCalls } from './durable/durable.ts';
+import type { DurableCalls, StartCallOptions } from './durable/durable.ts';
 import type { SleepingKinds } from './sleep/kinds.ts';
 import type { SupervisedAgents } from './supervision/supervised-agents.ts';
 
@@ -37,13 +38,15 @@ interface Callee {
   readonly parts: RefParts;
   readonly kind: string;
   readonly id: AgentId;
+  readonly checkSend: SendCheck;
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
 }
 
-export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, _isDefined = false): StartedAgent<Api> =>
-  withId(createRef<Api>(keyedTarget(parts, kind, id), id), id);
+/** `isDefined` says that the kind comes from `defineAgent`, which its hosts may not have told this node yet. */
+export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, isDefined = false): StartedAgent<Api> =>
+  withId(createRef<Api>(keyedTarget(parts, kind, id, isDefined), id), id);
 
-export function keyedTarget(parts: RefParts, kind: string, id: AgentId): RefTarget & KeyedMessaging {
+export function keyedTarget(parts: RefParts, kind: string, id: AgentId, isDefined = false): RefTarget & KeyedMessaging {
   const { messaging, supervised, kinds } = parts;
   const send = <Options extends CastOptions, Result>(
     message: unknown,
@@ -53,14 +56,21 @@ export function keyedTarget(parts: RefParts, kind: string, id: AgentId): RefTarg
     messaging.sendQueues.takes(id)
       ? deliver(message, options)
       : supervised.startAndSend(kind, id, message, options, deliver);
+  const checkSend: SendCheck = (target, options, hasExtra) => {
+    if (hasExtra && isDefined) throw extraArgument(options?.method ?? '');
+    messaging.checkSend?.(target, options, hasExtra);
+  };
   const callee: Callee = {
+    checkSend,
     parts,
     kind,
     id,
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
   };
   const target: RefTarget & KeyedMessaging = {
+    checkSend,
     mayBeDurable: kinds.mayBeDurable(kind),
+    isStrict: kinds.hosts.definitionOf(kind)?.isStrict === true,
     membersOf: (method) => durableCalls(callee, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       // A kind without a known host may turn out to be durable while the call waits for one.
@@ -109,13 +119,16 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
     };
     return { ...run, result };
   };
+  const start = async (message: unknown, options: StartCallOptions | undefined): Promise<WorkflowRun<never>> => {
+    const { idempotencyKey = newKey(callee) } = checkCall('start', startArguments, options);
+    await callMaybeDurable(callee, message, { ...options, idempotencyKey, method: method + startSuffix });
+    return attach(idempotencyKey);
+  };
   return {
     attach,
-    async start(message, options) {
-      const { idempotencyKey = newKey(callee) } = checkCall('start', startArguments, options);
-      const sent = { ...options, idempotencyKey, method: method + startSuffix };
-      await callMaybeDurable(callee, message, sent);
-      return attach(idempotencyKey);
+    start(message, options, ...further: unknown[]) {
+      callee.checkSend(callee.id, { ...options, method: method + startSuffix }, hasExtraArgument(options, further));
+      return start(message, options);
     },
   };
 }

@@ -74,7 +74,7 @@ const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 export const ofDefinition: unique symbol = Symbol('ofDefinition');
 
 interface DefinitionOptions {
-  readonly [ofDefinition]?: { readonly clients: readonly string[] };
+  readonly [ofDefinition]?: { readonly clients: readonly string[]; readonly isStrict: boolean };
 }
 
 export type KindConfig = ReturnType<typeof kindConfig>;
@@ -92,8 +92,10 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const definition = (options as DefinitionOptions)[ofDefinition];
   return {
     ...config,
-    /** The kind comes from `defineAgent`, so a mistake is an error. Other kinds keep working, with a warning. */
-    isStrict: definition !== undefined,
+    /** The kind comes from `defineAgent`. */
+    isDefined: definition !== undefined,
+    /** A mistake is an error. Other kinds keep working, with a warning. */
+    isStrict: definition?.isStrict === true,
     initialState: copyPayload(config.initialState),
     merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,
@@ -102,9 +104,14 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     restart: config.restart ?? 'permanent',
     // These matter while the supervisor runs its agents.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
-    /** What other nodes must know to wake its agents. */
+    /** What other nodes must know to wake and to call its agents. */
     sleep: sleeps
-      ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }), ...(config.initialState && { mayBeDurable: true }) }
+      ? {
+          sleeps,
+          ...(timeoutMs !== undefined && { timeoutMs }),
+          ...(config.initialState && { mayBeDurable: true }),
+          ...definition,
+        }
       : {},
     /** Differs for each definition with `publish`, so that watchers notice new code. */
     publishes: config.publish && newMark(),

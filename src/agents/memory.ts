@@ -6,9 +6,11 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { freezeAll } from '../base/collections/frozen.ts';
+import { attempt } from '../base/catching.ts';
+import { freezeAll, freezeOne, partsOf } from '../base/collections/frozen.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
-import { QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
+import type { Warn } from '../base/reporting/warn-once.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { isPlainObject } from '../crdt/registry/record.ts';
 import { isBindingKey } from '../protocols/messaging/durable-calls.ts';
@@ -20,10 +22,12 @@ import { copyOfChanges, forgetStored, type ListChanges } from './lists/list-chan
 import { ListHandle, type ListParts } from './lists/list-handle.ts';
 import type { AgentLists } from './lists/lists.ts';
 import { StoredLists } from './lists/stored-lists.ts';
+import { lostChange } from './lost-changes.ts';
 import { kindOfId } from './sleep/kinds.ts';
+import { missingIn, type OpenedState, openState, storedState } from './states/defaults.ts';
 import { FencedStore } from './states/fenced-store.ts';
 import { encodeState, type StateStore } from './states/state-store.ts';
-import { migrated, readVersioned, withVersion } from './states/versions.ts';
+import { readVersioned } from './states/versions.ts';
 
 export interface Draft {
   readonly memory: Memory;
@@ -35,6 +39,10 @@ export interface Draft {
   uses: number;
   /** The draft's own state, which is copied from the committed one when it is first used. */
   state?: object;
+  /** The objects that were copied for `state`. The code may add others, which stay its own. */
+  copies?: readonly object[];
+  /** The code has returned, so further changes would be lost. */
+  hasReturned?: boolean;
   isOver?: boolean;
 }
 
@@ -45,47 +53,66 @@ export const drafts = new AsyncLocalStorage<Draft>();
 /** A replay skips a finished step, and would lose its changes. So a step sees a frozen copy of the draft. */
 const copiesForSteps = new WeakMap<object, object>();
 
+const noBytes = new Uint8Array();
+
 export class Memory {
   /** The agent's record, if the agent can sleep. Lists and durable methods need one. */
   readonly record: FencedStore | undefined;
   /** How many reads of lists are under way. */
   reads = 0;
-  readonly #id: AgentId;
+  readonly id: AgentId;
   readonly #config: KindConfig;
   readonly #store: StateStore;
   readonly #client: CommandClient;
+  readonly #warn: Warn | undefined;
   /** The state that code outside of drafts sees. Only a kind with `initialState` has one. */
   #state: object | undefined;
   #view: object | undefined;
   /** The stored form of `#state`, once it is sealed. */
   #sealed: Uint8Array | undefined;
+  /** The stored form of what a sleeping agent without durable methods has saved last, or has woken with. */
+  #saved: Uint8Array | undefined;
   #storedVersion = 1;
+  #removed: OpenedState['removed'];
   #listParts: ListParts | undefined;
   /** The changes of lists outside of drafts, and a copy for each save that has not settled. */
   readonly #changes: ListChanges = new Map();
   readonly #saving = new Set<ListChanges>();
 
-  constructor(id: AgentId, config: KindConfig, store: StateStore, client: CommandClient) {
-    this.#id = id;
+  constructor(id: AgentId, config: KindConfig, store: StateStore, client: CommandClient, warn?: Warn) {
+    this.id = id;
     this.#config = config;
     this.#store = store;
     this.#client = client;
+    this.#warn = warn;
     const sleeps = config.idleMs !== undefined && kindOfId(id) === config.name;
     this.record = sleeps && store instanceof FencedStore ? store : undefined;
   }
 
+  /** Whether a mistake of the agent's code is an error, and not a warning. */
+  get isStrict(): boolean {
+    return this.#config.isStrict;
+  }
+
   /** Returns the `state` of the agent's context. Throws `WRONG_VERSION`, and what `migrate` throws. */
   open(stored: Value): Value {
-    const { initialState } = this.#config;
-    const state = migrated(this.#config, stored);
+    const { name, initialState, isDefined } = this.#config;
+    const { state, removed } = openState(this.#config, stored);
+    this.#removed = removed;
     this.#storedVersion = readVersioned(stored).version;
     if (initialState === undefined) return state;
-    this.#state = this.#checked(copyPayload(state ?? initialState));
+    this.#state = this.#checked(state);
+    if (removed === undefined) {
+      const field = missingIn(state, initialState)[0]?.join('.');
+      this.#warn?.(
+        `A state of '${name}' that an earlier release stored lacks the field '${field}' of initialState, and does not get it. If the field is new, add it with stateVersion and migrate, or switch to defineAgent.`,
+      );
+    }
     this.#view = viewOf(
       () => this.#visible(),
       () => this.#assertWritable(),
     );
-    if (this.#config.isStrict) this.seal();
+    if (isDefined) this.seal();
     return this.#view as Value;
   }
 
@@ -100,15 +127,32 @@ export class Memory {
       return;
     }
     if (this.#view !== undefined) this.#state = this.#checked(state);
-    const stored = withVersion(this.#config.stateVersion, state);
-    if (this.#changes.size === 0) return this.#store.save(stored);
+    if (this.record === undefined) return this.#store.save(this.#stored(state));
+    const bytes = this.#encode(state);
+    if (this.#view !== undefined) this.#saved = bytes;
+    if (this.#changes.size === 0) return void (await this.record.write(() => ({ state: bytes })));
     const changes = copyOfChanges(this.#changes);
     this.#saving.add(changes);
     try {
-      await this.#write(encodeState(this.#id, stored), changes);
+      await this.#write(bytes, changes);
     } finally {
       this.#saving.delete(changes);
     }
+  }
+
+  /** Call it when the factory has returned. What that changes is not lost at sleep, because it runs at each wake. */
+  onMade(): void {
+    if (this.record !== undefined && this.#sealed === undefined) this.#saved = this.#encodeIfValid();
+  }
+
+  /** Call it when the agent has ended in good order. */
+  warnIfUnsaved(): void {
+    if (this.#sealed !== undefined || this.record?.isHeld !== true) return;
+    const isSame = this.#saved === undefined || Buffer.compare(this.#saved, this.#encodeIfValid() ?? noBytes) === 0;
+    if (isSame && (this.#listParts?.stored.editsFor(this.#changes) ?? []).length === 0) return;
+    this.#warn?.(
+      `An agent of '${this.#config.name}' fell asleep with changes of its state or lists that it had not saved, and has lost them. Write await save(state) after each change, or use the actions of defineAgent.`,
+    );
   }
 
   /** Freezes the state, so that only drafts can be changed from now on. */
@@ -121,13 +165,15 @@ export class Memory {
   storeVersion(): Promise<void> | undefined {
     const { stateVersion } = this.#config;
     if (this.#storedVersion === stateVersion) return undefined;
-    return this.#store.save(withVersion(stateVersion, this.#state as Value)).then(() => {
+    return this.#store.save(this.#stored(this.#state)).then(() => {
       this.#storedVersion = stateVersion;
     });
   }
 
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE` and `PAYLOAD_TOO_LARGE`. */
   prepare(draft: Draft): Commit | undefined {
+    draft.hasReturned = true;
+    draft.copies?.forEach(freezeOne);
     const before = this.#sealed as Uint8Array;
     const state = draft.state === undefined ? before : this.#encode(draft.state);
     const isSame = Buffer.compare(state, before) === 0;
@@ -169,38 +215,53 @@ export class Memory {
     const step = draft.step();
     if (step === undefined) {
       draft.uses += 1;
-      draft.state ??= copyPayload(this.#state) as object;
-      return draft.state;
+      return draft.state ?? this.#copyFor(draft);
     }
     if (draft.state === undefined) return this.#state as object;
     if (!copiesForSteps.has(step)) copiesForSteps.set(step, freezeAll(copyPayload(draft.state) as object));
     return copiesForSteps.get(step) as object;
   }
 
-  #assertWritable(): void {
-    const draft = this.#draft;
-    if (this.#sealed === undefined || (draft !== undefined && draft.step() === undefined)) return;
-    const text =
-      draft === undefined
-        ? `Agent '${this.#id}' has durable methods, so only those can change its state and lists. Wrap this method in durable().`
-        : `A step cannot change the state or lists of agent '${this.#id}', because a replay skips it. Return its result, and make the change after the step.`;
-    throw new QuorateError('NOT_PERMITTED', text, { agent: this.#id, ...(draft && { reason: 'called-in-step' }) });
+  #copyFor(draft: Draft): object {
+    if (draft.hasReturned && this.isStrict) return this.#state as object;
+    draft.state = copyPayload(this.#state) as object;
+    if (this.isStrict) draft.copies = partsOf(draft.state);
+    return draft.state;
   }
 
-  #encode(state: object | undefined): Uint8Array {
-    return encodeState(this.#id, withVersion(this.#config.stateVersion, state as Value));
+  #assertWritable(): void {
+    if (this.#sealed === undefined) return;
+    const draft = drafts.getStore();
+    if (draft?.memory !== this) throw lostChange(this.id, this.#config.isDefined ? 'query' : 'plain');
+    if (draft.step() !== undefined) throw lostChange(this.id, 'step');
+    if (!draft.hasReturned) return;
+    const error = lostChange(this.id, 'late');
+    if (this.isStrict || draft.isOver) throw error;
+    this.#warn?.(error.message);
+  }
+
+  #stored(state: unknown): Value {
+    return storedState(this.#config, state as Value, this.#removed);
+  }
+
+  #encode(state: unknown): Uint8Array {
+    return encodeState(this.id, this.#stored(state));
+  }
+
+  #encodeIfValid(): Uint8Array | undefined {
+    return this.#state && attempt(() => this.#encode(this.#state), isQuorateError);
   }
 
   #checked(state: unknown): object {
     if (isPlainObject(state)) return state;
-    const text = `The state of agent '${this.#id}' must be a plain object, like the initialState of its kind. Pass one to save(state), or convert a stored one with stateVersion and migrate.`;
-    throw new QuorateError('UNSUPPORTED_VALUE', text, { agent: this.#id });
+    const text = `The state of agent '${this.id}' must be a plain object, like the initialState of its kind. Pass one to save(state), or convert a stored one with stateVersion and migrate.`;
+    throw new QuorateError('UNSUPPORTED_VALUE', text, { agent: this.id });
   }
 
   #partsOfLists(): ListParts {
     if (this.record === undefined) {
-      const text = `Agent '${this.#id}' cannot have lists. Define its kind with idleMs, and reach it with agents.get.`;
-      throw new QuorateError('NOT_PERMITTED', text, { agent: this.#id });
+      const text = `Agent '${this.id}' cannot have lists. Define its kind with idleMs, and reach it with agents.get.`;
+      throw new QuorateError('NOT_PERMITTED', text, { agent: this.id });
     }
     this.#listParts ??= {
       stored: new StoredLists(this.#client, this.record),

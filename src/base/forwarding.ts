@@ -1,7 +1,13 @@
-/** What a mesh offers to the proxies of code that runs in a client (`control/serving`), beyond its public API. */
+/** What a mesh offers beyond its public API, to adapters and to the proxies of code in clients (`control/serving`). */
 
 /** A durable method has its code under this key, which all copies of this library share. */
 export const durableCode: unique symbol = Symbol.for('quorate.durable');
+
+/**
+ * An adapter sets this in its definition of an agent if released programs run their callbacks inside its actions. Their
+ * mistakes are then logged, and are no errors.
+ */
+export const lenient: unique symbol = Symbol.for('quorate.lenient');
 
 /** Marks the code of a workflow as a proxy. Each `Flow` has its `RunControl` under the same key. */
 export const forwarded: unique symbol = Symbol.for('quorate.forwarded');

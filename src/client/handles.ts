@@ -2,6 +2,8 @@
 
 import { ignoring } from '../base/catching.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
+import { warnOnce } from '../base/reporting/warn-once.ts';
 import { closable } from '../base/runtime/closable.ts';
 import type { MapChange, MapEntry } from '../protocols/coordination/primitives/atoms/atoms.ts';
 import type { StreamEntry } from '../work/streams/streams.ts';
@@ -53,16 +55,23 @@ export function callsOf(requests: Requests): Pick<Client, 'call' | 'stream'> {
 export function agentOf<Ref>(requests: Requests, agent: string, members: Record<string, unknown>): Ref {
   const { call, stream } = callsOf(requests);
   const methodOf = (method: string): unknown =>
-    Object.assign((message: unknown, options?: ClientCallOptions) => call(agent, message, { method, ...options }), {
-      stream: (message: unknown, options?: RequestOptions) => stream(agent, message, { method, ...options }),
-      start: async (message: unknown, options?: ClientCallOptions) =>
-        runOf(requests, await call<string>(agent, message, { ...options, method: `${method}.start` })),
-      attach: (key: string) =>
-        runBy(
-          requests,
-          async (options) => (await requests.ask<ClientRun>('agents/attach', { agent, method, key }, options)).id,
+    Object.assign(
+      checked(method, (message, options) => call(agent, message, { method, ...options })),
+      {
+        stream: (message: unknown, options?: RequestOptions, ...further: unknown[]) => {
+          const open = (marked: object) => stream(agent, message, { method, ...options, ...marked });
+          return hasExtraArgument(options, further) ? streamWithExtra(method, open) : open({});
+        },
+        start: checked(method, async (message, options) =>
+          runOf(requests, await call<string>(agent, message, { ...options, method: `${method}.start` })),
         ),
-    });
+        attach: (key: string) =>
+          runBy(
+            requests,
+            async (options) => (await requests.ask<ClientRun>('agents/attach', { agent, method, key }, options)).id,
+          ),
+      },
+    );
   return new Proxy(members, {
     get(_, name) {
       // `await` reads `then`, and `JSON.stringify` reads `toJSON`.
@@ -71,6 +80,32 @@ export function agentOf<Ref>(requests: Requests, agent: string, members: Record<
       return members[name];
     },
   }) as Ref;
+}
+
+/** Only the node knows whether the kind refuses an extra argument. A node of release 0.2.0 refuses the mark itself. */
+const mark = { extraArgument: true };
+const isOlderNode = (error: unknown): boolean =>
+  isQuorateError(error, 'INVALID_ARGUMENT') && 'extraArgument' in Object(error.data['fields']);
+const warn = warnOnce({ warn: (text) => console.warn(text) });
+
+function checked<Reply>(method: string, send: (message: unknown, options?: object) => Promise<Reply>) {
+  return async (message: unknown, options?: ClientCallOptions, ...further: unknown[]): Promise<Reply> => {
+    if (!hasExtraArgument(options, further)) return send(message, options);
+    warn(extraArgument(method).message);
+    return send(message, { ...options, ...mark }).catch((error: unknown) =>
+      isOlderNode(error) ? send(message, options) : Promise.reject(error),
+    );
+  };
+}
+
+async function* streamWithExtra<Item>(method: string, open: (marked: object) => AsyncIterable<Item>) {
+  warn(extraArgument(method).message);
+  try {
+    yield* open(mark);
+  } catch (error) {
+    if (!isOlderNode(error)) throw error;
+    yield* open({});
+  }
 }
 
 export const runOf = <Result>(requests: Requests, id: string): ClientRun<Result> => ({

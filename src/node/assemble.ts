@@ -41,7 +41,7 @@ import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
-import { agentsOver } from './wiring/agents.ts';
+import { agentsOver, followDefinitions } from './wiring/agents.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import type { Locate } from './wiring/store.ts';
 import { agentFactsIn, watchStuckWork } from './wiring/stuck-work.ts';
@@ -216,6 +216,7 @@ export async function assemble<Custom>(
   const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries) };
   const workflows = new MeshWorkflows(runStore, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);
+  const warnOfAgents = warnOnce(of('agents').options.logger);
   const supervised =
     options.replicate === 'zone'
       ? noAgents()
@@ -225,6 +226,7 @@ export async function assemble<Custom>(
           membership,
           infrastructure,
           alarms: new MeshAlarms(coordination.store, (agent) => messaging.dispatcher.has(agent), warn),
+          warn: warnOfAgents,
           streams,
           documents: updateLog.resources,
           workflows,
@@ -239,6 +241,8 @@ export async function assemble<Custom>(
           suspects: coordination.store.suspects,
           status: () => coordination.coordination.status(),
         });
+  const hosts = 'hosts' in supervised ? supervised.hosts : undefined;
+  const definitions = followDefinitions(hosts, { registry: agents, messaging, warn: warnOfAgents });
   if (options.replicate === 'zone') {
     messaging.sendQueues.waker = new RelayedWaker({
       clock: of('agents').clock,
@@ -293,6 +297,7 @@ export async function assemble<Custom>(
     coordination: coordination.coordination,
     stopping: stopping.signal,
     member: platform.member,
+    definitions,
   });
   return {
     ...report,

@@ -27,7 +27,7 @@ import type {
   StreamOptions,
 } from '../protocols/messaging/call-options.ts';
 import type { AgentLimits } from '../protocols/messaging/limits.ts';
-import type { Answers, CastResult } from '../protocols/messaging/messaging.ts';
+import type { Answers, CastResult, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import { Suspects } from '../protocols/store/client/suspects.ts';
@@ -208,11 +208,11 @@ export class Node<Custom> {
   }
 
   call<Reply = Value>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply> {
-    return this.#running.messaging.call<Reply>(target, message, options);
+    return this.#checked(target, options).call<Reply>(target, message, options);
   }
 
   cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void> {
-    return this.#running.messaging.cast(target, message, options);
+    return this.#checked(target, options).cast(target, message, options);
   }
 
   callAll<Reply = Value>(
@@ -220,15 +220,21 @@ export class Node<Custom> {
     message: unknown,
     options?: CallAllOptions,
   ): Answers<Reply> {
-    return this.#running.messaging.callAll<Reply>(target, message, options);
+    return this.#checked(target, options).callAll<Reply>(target, message, options);
   }
 
   castAll(target: readonly AgentId[] | Criteria, message: unknown, options?: CastAllOptions): Promise<CastResult> {
-    return this.#running.messaging.castAll(target, message, options);
+    return this.#checked(target, options).castAll(target, message, options);
   }
 
   stream<Item = Value>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item> {
-    return this.#running.messaging.stream<Item>(target, message, options);
+    return this.#checked(target, options).stream<Item>(target, message, options);
+  }
+
+  #checked(target: unknown, options: CallOptions | undefined): Messaging {
+    const { messaging } = this.#running;
+    messaging.checkSend?.(target, options);
+    return messaging;
   }
 
   ref<Api>(target: AgentId | Criteria): AgentRef<Api> {

@@ -5,6 +5,7 @@ import { checkOptions, custom, functionOf, type Problems } from '../../base/chec
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { lenient } from '../../base/forwarding.ts';
 import { isPlainObject } from '../../crdt/registry/record.ts';
 import { durableCodeOf } from '../../protocols/messaging/methods.ts';
 import { type AgentDefinition, definitionMark } from '../agents.ts';
@@ -86,7 +87,7 @@ export function defineAgent<
   options: DefineAgentOptions<State, Local, Actions, Queries, View, Action, Query>,
 ): AgentDefinition<ApiOf<Actions, Queries>, View> {
   const checked = checkOptions('definition of an agent', schema, options, problemsOfMethods);
-  const defined: Defined = { ...checked, state: copyPayload(checked.state) as object };
+  const defined: Defined = { ...checked, state: copyPayload(checked.state) as object, isStrict: !(lenient in options) };
   kindConfig(defined.name, kindOptionsOf(defined), () => 0);
   return Object.freeze({ name: defined.name, [definitionMark]: defined as object });
 }

@@ -94,8 +94,8 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * An existing agent gets the default of each field that it lacks, also in nested objects, and keeps the fields that
    * this code does not know. So a deploy can add a field, and can be rolled back.
    *
-   * A deleted field comes back with its default. So a collection whose entries can be deleted is a `Map`, an array, or
-   * an object that begins empty.
+   * A field that an action has removed stays away. Arrays and Maps get no defaults inside. To keep unknown fields, change
+   * an object in place, or spread it.
    */
   readonly state?: State;
   /**

@@ -5,6 +5,7 @@
 
 import * as v from 'valibot';
 import { checkCall, invalid } from '../../base/checks/arguments.ts';
+import { isChangeOfFrozen } from '../../base/collections/frozen.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../protocols/messaging/messaging.ts';
 import type { Flow } from '../../work/workflows/calls.ts';
@@ -20,6 +21,7 @@ import {
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import { durable } from '../durable/durable.ts';
 import { ofDefinition } from '../kind-options.ts';
+import { lostChange } from '../lost-changes.ts';
 
 type Code = (context: object, message?: unknown) => unknown;
 
@@ -31,6 +33,7 @@ export interface Defined {
   readonly actions: Readonly<Record<string, Code>>;
   readonly queries: Readonly<Record<string, Code>>;
   readonly clients: readonly string[];
+  readonly isStrict: boolean;
 }
 
 const defaultIdleMs = 30_000;
@@ -51,9 +54,18 @@ const withoutUndefined = (options: object): object =>
   Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 
 export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKindOptions {
-  const { name: _name, local: _local, actions: _actions, queries: _queries, state, clients, ...options } = defined;
+  const {
+    name: _name,
+    local: _local,
+    actions: _actions,
+    queries: _queries,
+    state,
+    clients,
+    isStrict,
+    ...options
+  } = defined;
   const chosen = { idleMs: defaultIdleMs, ...withoutUndefined(options), ...withoutUndefined(overrides) };
-  return { ...chosen, initialState: state, [ofDefinition]: { clients } } as AgentKindOptions;
+  return { ...chosen, initialState: state, [ofDefinition]: { clients, isStrict } } as AgentKindOptions;
 }
 
 /** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */
@@ -81,8 +93,8 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   }
   const listing = readOnly(alarms, id);
   for (const [name, query] of Object.entries(defined.queries)) {
-    handler[name] = (message: unknown, call: CallContext) =>
-      query({ ...common, local, subject: call.subject, signal: call.signal, alarms: listing }, message);
+    handler[name] = (message: unknown, { subject, signal }: CallContext) =>
+      explained(id, () => query({ ...common, local, subject, signal, alarms: listing }, message));
   }
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
@@ -98,6 +110,27 @@ function asSteps(alarms: AgentAlarms, flow: Flow): AgentAlarms {
     delete: (name, options) => once(`delete alarm ${name}`, () => alarms.delete(name, options)),
     list: (options) => once('list alarms', () => alarms.list(options)),
   };
+}
+
+/** Runs a query. A change deep inside the frozen state fails with the engine's error, which gives no advice. */
+function explained(agent: string, query: () => unknown): unknown {
+  const explain = (error: unknown): never => {
+    throw isChangeOfFrozen(error) ? lostChange(agent, 'query', error) : error;
+  };
+  async function* items(all: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
+    try {
+      yield* all;
+    } catch (error) {
+      explain(error);
+    }
+  }
+  try {
+    const reply = query();
+    if (reply instanceof Promise) return reply.catch(explain);
+    return Symbol.asyncIterator in Object(reply) ? items(reply as AsyncIterable<unknown>) : reply;
+  } catch (error) {
+    return explain(error);
+  }
 }
 
 function readOnly({ list }: AgentAlarms, agent: string): AgentAlarms {

@@ -1,8 +1,10 @@
-/** A state of `stateVersion` 2 or later is stored in an envelope that names the version, whichever store keeps it. */
+/** A state that has a later `stateVersion` or a list of removed fields is stored in an envelope, whichever store keeps it. */
+import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 
 const field = 'quorate.version';
+const paths = v.array(v.array(v.string()));
 
 export interface Versioning {
   readonly name: string;
@@ -10,18 +12,31 @@ export interface Versioning {
   readonly migrate?: ((state: never, from: number) => Value) | undefined;
 }
 
+/** The names that lead to a field of a state. */
+export type Path = readonly string[];
+
 type Merge = (state: Value, other: Value) => Value;
 
 const versionIn = (stored: Value): Value => (stored as { readonly [field]?: Value } | null | undefined)?.[field];
 
 /** A state that looks like an envelope gets one in any version. */
-export const withVersion = (version: number, state: Value): Value =>
-  version === 1 && versionIn(state) === undefined ? state : { [field]: version, state };
+export const withVersion = (version: number, state: Value, removed?: readonly Path[]): Value =>
+  version === 1 && removed === undefined && versionIn(state) === undefined
+    ? state
+    : { [field]: version, state, ...(removed && { removed }) };
 
-export function readVersioned(stored: Value): { readonly version: number; readonly state: Value } {
+interface Envelope {
+  readonly version: number;
+  readonly state: Value;
+  /** See `defaults.ts`. */
+  readonly removed?: readonly Path[];
+}
+
+export function readVersioned(stored: Value): Envelope {
   const version = versionIn(stored);
   if (typeof version !== 'number') return { version: 1, state: stored };
-  return { version, state: (stored as { readonly state?: Value }).state };
+  const { state, removed } = stored as { readonly state?: Value; readonly removed?: unknown };
+  return { version, state, ...(v.is(paths, removed) && { removed }) };
 }
 
 export const isNewerState = (error: unknown): error is QuorateError =>

@@ -27,7 +27,16 @@ export interface KindHost {
   readonly timeoutMs?: number;
   /** The mark of its definition, if that has `publish`. */
   readonly publishes?: number;
+  /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
+  readonly clients?: readonly string[];
+  /** A mistake of a caller is an error. */
+  readonly isStrict?: boolean;
 }
+
+export type Definition = Required<Pick<KindHost, 'clients' | 'isStrict'>>;
+
+/** The most definitions that are remembered without a host. */
+const maxRemembered = 1_000;
 
 export class KindHosts {
   readonly #entries: SharedEntries;
@@ -37,6 +46,8 @@ export class KindHosts {
 
   /** The keys of the kinds that live nodes host. */
   readonly #keys: Set<string>;
+  /** A kind without hosts stays, because calls wait for it while all of them restart. */
+  readonly #definitions = new Map<string, Definition>();
 
   readonly #clock: Pick<Clock, 'wallNow'>;
   #offeredAt = 0;
@@ -50,8 +61,29 @@ export class KindHosts {
       this.#hostsByKind.delete(kindOfKey(key));
       if (entries.of(key).size > 0) this.#keys.add(key);
       else this.#keys.delete(key);
+      this.#readDefinition(kindOfKey(key));
     });
     this.#readKind = parseOnce(readKind, () => entries.countMalformed());
+    for (const kind of this.kinds()) this.#readDefinition(kind);
+  }
+
+  /** A call may reach any host, so a method is open only if each host with a definition opens it. */
+  #readDefinition(kind: string): void {
+    const hosts = this.of(kind);
+    const lists = hosts.flatMap(({ clients }) => (clients === undefined ? [] : [clients]));
+    if (lists.length > 0) {
+      const clients = lists.reduce((open, list) => open.filter((method) => list.includes(method)));
+      this.#definitions.set(kind, { clients, isStrict: hosts.some(({ isStrict }) => isStrict) });
+    } else if (hosts.length > 0 || this.#definitions.size > maxRemembered) this.#definitions.delete(kind);
+  }
+
+  /** Returns undefined unless a host has the kind from `defineAgent`. */
+  definitionOf(kind: string): Definition | undefined {
+    return this.#definitions.get(kind);
+  }
+
+  definedKinds(): Iterable<string> {
+    return this.#definitions.keys();
   }
 
   /** Yields the kinds that live nodes host. */
@@ -114,6 +146,8 @@ const kindSchema = v.object({
   capabilities: v.optional(v.array(v.string()), []),
   sleeps: v.optional(v.boolean()),
   publishes: v.optional(v.number()),
+  clients: v.optional(v.array(v.string())),
+  isStrict: v.optional(v.boolean()),
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });
 

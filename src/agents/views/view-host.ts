@@ -5,15 +5,14 @@
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import type { Value } from '../../base/value.ts';
 import type { CallContext } from '../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { isExpected, isReleased } from '../../protocols/store/store.ts';
 import type { HostedKind } from '../kind-options.ts';
 import { kindOfId } from '../sleep/kinds.ts';
 import type { AgentRecords } from '../states/agent-records.ts';
-import { isNewerState, migrated } from '../states/versions.ts';
+import { openState } from '../states/defaults.ts';
+import { isNewerState } from '../states/versions.ts';
 
 export const viewsId = 'quorate\tviews';
 
@@ -34,7 +33,7 @@ export function serveViews({ registry, records }: Parts, kinds: ReadonlyMap<stri
     const stored = await records.peek(id, config.name, { merge: config.merge, signal });
     const version = `${config.publishes} ${stored.version}`;
     if (version === known) return { version };
-    const state = migrated(config, await stored.load()) ?? (copyPayload(config.initialState) as Value);
+    const { state } = openState(config, await stored.load());
     const view = state === undefined ? undefined : config.publish(state);
     return { version, view: encodeLarge(`The view of agent '${id}'`, view) };
   };

@@ -52,7 +52,7 @@ export type Permission<Of extends Resource = Resource> =
        * because a run may ask somebody other than its caller.
        */
       readonly can?: readonly Verbs[Of][];
-      /** The methods that may be called. Default: all. */
+      /** The methods that may be called. Default: the `clients` of `defineAgent`, and all methods of other agents. */
       readonly methods?: Of extends 'agents' ? readonly string[] : never;
     });
 
@@ -107,6 +107,8 @@ export interface Principal {
   readonly expiresAt: number;
   readonly limits: ClientLimits;
   may(need: Need): boolean;
+  /** Returns the kinds that keep this method from the holder, even with a grant of all agents. Criteria must skip them. */
+  closedKinds?(method: string): readonly string[];
   /**
    * Calls the listener once, with the error of `verify`, when the token stops being valid. That is never before this
    * returns. Returns a function that unsubscribes.

@@ -101,13 +101,18 @@ function rulesFor(
     });
 }
 
-export function allows(grant: AccessGrant, { verb, resource, name: wanted, part = '' }: Need): boolean {
+/** `openMethods` returns those of an agent that a rule without `methods` covers, or undefined for all. */
+export function allows(
+  grant: AccessGrant,
+  { verb, resource, name: wanted, part = '' }: Need,
+  openMethods?: (agent: string) => readonly string[] | undefined,
+): boolean {
   // A2A keeps the messages of all its clients in this queue and these streams.
   if (resource === 'tasks' ? wanted === 'a2a' : resource === 'streams' && wanted?.startsWith('a2a/')) return false;
   const rules = rulesFor(grant[resource], verb, wanted);
   if (verb === 'call') {
     const method = part.replace(/\.start$/, '');
-    return rules.some(({ methods }) => methods?.includes(method) ?? true);
+    return rules.some(({ methods }) => (methods ?? openMethods?.(wanted ?? ''))?.includes(method) ?? true);
   }
   if (resource === 'tasks' && verb !== 'add' && verb !== 'work' && !part.startsWith(prefixOfSubject(grant.subject)))
     return rules.some(({ can }) => can?.includes('manage'));

@@ -23,3 +23,17 @@ export function freezeAll<T>(value: T): T {
   for (const part of Object.values(value)) freezeAll(part);
   return Object.freeze(value);
 }
+
+/** Whether the error comes from changing a frozen value. Only its message tells that. */
+export const isChangeOfFrozen = (error: unknown): error is TypeError =>
+  error instanceof TypeError && /read.only|not extensible|^Cannot delete property/.test(error.message);
+
+/** Returns the objects, lists and Maps that `freezeAll` would freeze now, so that they alone can be frozen later. */
+export function partsOf(value: unknown, parts: object[] = []): object[] {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || value instanceof Date) return parts;
+  parts.push(value);
+  for (const part of value instanceof Map ? value.values() : Object.values(value)) partsOf(part, parts);
+  return parts;
+}
+
+export const freezeOne = (part: object): object => (part instanceof Map ? freezeMap(part) : Object.freeze(part));

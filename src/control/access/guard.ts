@@ -12,8 +12,10 @@ export function demand(client: Principal, need: Need): void {
   const { verb, resource, name, part } = need;
   const what = name === undefined ? `any ${resource}` : name === '' ? `all ${resource}` : `'${name}' of ${resource}`;
   const next = name === '' ? 'Name what you want, or ask' : 'Ask';
+  const closed =
+    verb === 'call' ? " A method of defineAgent must also be named in its 'clients', or in the grant's 'methods'." : '';
   throw notGranted(
-    `This token does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant that covers this name, with that verb in 'can'.`,
+    `This token does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant that covers this name, with that verb in 'can'.${closed}`,
     need,
   );
 }

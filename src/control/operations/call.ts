@@ -1,11 +1,14 @@
 /** Calls one agent, chosen by id or by criteria, or all matching agents, and returns the replies. */
 
 import * as v from 'valibot';
+import type { Principal } from '../../base/access/access.ts';
 import { callKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { extraArgument } from '../../base/extra-argument.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { demand } from '../access/guard.ts';
 import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOption, text } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, needs, type Operation, type OperationContext, operation } from '../operation.ts';
@@ -90,13 +93,39 @@ const ofOne = {
   where: option('--where <terms...>', 'calls the best agent that matches: {"capabilities": "summarise"}', criteria),
   message: option('--message <value>', 'JSON, or plain text', json),
   noMessage: option('--without-message', 'without a message, the handler gets undefined instead of null', flag),
+  extraArgument: option(
+    '--extra-argument',
+    'the caller has dropped an argument; a kind of defineAgent refuses that',
+    flag,
+  ),
   ...how,
 };
 
 const keyed = requiredOption('--agent <id>', 'the id of the agent: KIND/KEY', text);
 
-/** Criteria may select any agent. */
-const calling = needs('call', 'agents', 'agent', 'method');
+/** Criteria may select any agent, except those whose kind keeps the method from the client. */
+const calling = {
+  ...needs('call', 'agents', 'agent', 'method'),
+  confine<Asked extends { readonly where?: Criteria; readonly method?: string }>(
+    asked: Asked,
+    client: Principal,
+  ): Asked {
+    const closed = (asked.where && client.closedKinds?.(asked.method ?? '')) ?? [];
+    return closed.length === 0 ? asked : { ...asked, where: withoutKinds(asked.where as Criteria, closed) };
+  },
+};
+
+function withoutKinds(where: Criteria, kinds: readonly string[]): Criteria {
+  if (Array.isArray(where)) return [...where, ['kind', kinds, 'notIn']];
+  const { kind = {} } = where as { readonly kind?: Value };
+  const operators = Array.isArray(kind)
+    ? { in: kind }
+    : typeof kind === 'object' && kind !== null
+      ? kind
+      : { eq: kind };
+  const { notIn = [] } = operators as { readonly notIn?: Value };
+  return { ...where, kind: { ...operators, notIn: [notIn, kinds].flat() } } as Criteria;
+}
 
 /** These operations call agents for programs. Unlike the command, each has replies of only one shape. */
 export const calls: readonly Operation[] = [
@@ -123,6 +152,8 @@ export const calls: readonly Operation[] = [
       const isKeyed = key !== undefined && asked.agent?.includes('/') !== false;
       const options = isKeyed ? { ...plain, idempotencyKey: callKeyOf(plain.subject, key) } : plain;
       if (again) await untilHosted(mesh, asked, context.signal);
+      // Only now may this node know which methods the kind opens.
+      if (again && context.client) demand(context.client, calling.needs(asked)[0]);
       const ofKind = messagingOf(mesh, asked);
       return {
         result: await (again
@@ -196,7 +227,15 @@ function callOf(
   asked: Input<typeof ofOne>,
   { signal, client }: Pick<OperationContext, 'signal' | 'client'>,
 ): [target: string, message: Value, options: CallOptions] {
-  const { agent, where, noMessage, message = noMessage ? undefined : null, strategy, ...rest } = asked;
+  const {
+    agent,
+    where,
+    extraArgument: _,
+    noMessage,
+    message = noMessage ? undefined : null,
+    strategy,
+    ...rest
+  } = asked;
   return [
     (agent ?? where) as string,
     message,
@@ -204,8 +243,11 @@ function callOf(
   ];
 }
 
-const messagingOf = ({ agents }: Mesh, { agent }: { readonly agent?: string }) =>
-  agent === undefined ? undefined : agents.messagingFor(agent);
+function messagingOf({ agents }: Mesh, { agent, method = '', extraArgument: hasExtra }: Input<typeof ofOne>) {
+  const ofKind = agent === undefined ? undefined : agents.messagingFor(agent);
+  if (hasExtra && ofKind?.isStrict) throw extraArgument(method);
+  return ofKind;
+}
 
 const hostWaitMs = 30_000;
 const lookAgainMs = 100;

@@ -12,10 +12,17 @@ import { Ledger, type LedgerParts } from './ledger.ts';
 import { keyPrefix, Signer } from './signer.ts';
 import * as tokens from './tokens.ts';
 
+/** What the kinds of `defineAgent` open to clients. */
+export interface Definitions {
+  kinds(): Iterable<string>;
+  openMethods(agent: string): readonly string[] | undefined;
+}
+
 export interface AuthorityParts extends LedgerParts {
   readonly self: string;
   readonly mesh: string;
   readonly stopping: AbortSignal;
+  readonly definitions?: Definitions | undefined;
 }
 
 /** A token, with its keys in the ledger. */
@@ -87,11 +94,17 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
     if (error !== undefined) throw error;
     const { grant, expiresAt } = known;
     const chosen = Object.entries(grant.limits ?? {}).filter(([, limit]) => limit !== undefined);
+    const { definitions } = this.#parts;
+    const may: Principal['may'] = (need) => allows(grant, need, definitions?.openMethods);
     return {
       subject: grant.subject,
       expiresAt,
       limits: { ...defaultLimits, ...Object.fromEntries(chosen) },
-      may: (need) => allows(grant, need),
+      may,
+      closedKinds: (part) =>
+        [...(definitions?.kinds() ?? [])].filter(
+          (kind) => !may({ verb: 'call', resource: 'agents', name: `${kind}@*`, part }),
+        ),
       onEnd: (listener) => {
         const entry = [known, listener] as const;
         this.#open.add(entry);

@@ -32,7 +32,7 @@ import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } fro
 import { rejected } from './outcome.ts';
 import { checkMessageOptions, copyOptions, Outgoing } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
-import { type AgentRef, createRef } from './ref.ts';
+import { type AgentRef, createRef, type SendCheck } from './ref.ts';
 import { type AgentLocator, type Located, Router } from './router.ts';
 import type { SendQueues } from './send-queues.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
@@ -73,6 +73,8 @@ export type CallWatch = <Reply>(
 
 export class LocalMessaging implements Messaging {
   watchCall: CallWatch | undefined;
+  /** References and the node's own methods call it. `call` and the like here do not, because the library uses them. */
+  checkSend: SendCheck | undefined;
   readonly self: NodeId;
   readonly limits: MessagingLimits;
   readonly dispatcher: Dispatcher;
@@ -238,7 +240,7 @@ export class LocalMessaging implements Messaging {
       callAll: (target, message, options) => callAll(scoped, this.#finder, target, message, options),
       castAll: (target, message, options) => castAll(scoped, this.#finder, target, message, options),
       stream: (target, message, options) => this.#streamFrom(invocation, target, message, options),
-      ref: (target) => createRef(scoped, target),
+      ref: (target) => createRef({ ...scoped, checkSend: this.checkSend }, target),
     };
     return scoped;
   }

@@ -2,6 +2,7 @@
 
 import type { Arrived } from '../../base/arrived.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { hasExtraArgument } from '../../base/extra-argument.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
@@ -58,8 +59,12 @@ type Callable<Name, Value> = Name extends `_${string}`
     ? Name
     : never;
 
+/** Looks for mistakes in a message of the application, and may throw. `hasExtra` says that an argument is dropped. */
+export type SendCheck = (target: unknown, options: CallOptions | undefined, hasExtra?: boolean) => void;
+
 /** The part of messaging that a proxy uses. */
 export interface RefTarget {
+  readonly checkSend?: SendCheck | undefined;
   call<Reply>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply>;
   cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void>;
   stream<Item>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item>;
@@ -86,13 +91,18 @@ export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria):
 }
 
 function refMethod(messaging: RefTarget, target: AgentId | Criteria, method: string): unknown {
-  // `signal` is named because it is inherited if an AbortController is passed as the options.
-  const named = <Options extends CastOptions>(options?: Options) =>
-    ({ ...options, method, signal: options?.signal }) as Options;
-  const call = (message: unknown, options?: CallOptions): Promise<unknown> =>
-    messaging.call(target, message, named(options));
+  const named = <Options extends CastOptions>(options: Options | undefined, further: readonly unknown[]): Options => {
+    // `signal` is named because it is inherited if an AbortController is passed as the options.
+    const sent = { ...options, method, signal: options?.signal } as Options;
+    messaging.checkSend?.(target, sent, hasExtraArgument(options, further));
+    return sent;
+  };
+  const call = (message: unknown, options?: CallOptions, ...further: unknown[]): Promise<unknown> =>
+    messaging.call(target, message, named(options, further));
   return Object.assign(call, messaging.membersOf?.(method), {
-    cast: (message: unknown, options?: CastOptions) => messaging.cast(target, message, named(options)),
-    stream: (message: unknown, options?: StreamOptions) => messaging.stream(target, message, named(options)),
+    cast: (message: unknown, options?: CastOptions, ...further: unknown[]) =>
+      messaging.cast(target, message, named(options, further)),
+    stream: (message: unknown, options?: StreamOptions, ...further: unknown[]) =>
+      messaging.stream(target, message, named(options, further)),
   });
 }

@@ -4,7 +4,8 @@ import { type ToolSet, UI_MESSAGE_STREAM_HEADERS, type UIMessage } from 'ai';
 import * as v from 'valibot';
 import { warnUnless } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, wholeFrom } from '../../../base/checks/arguments.ts';
-import { type AgentContext, isQuorateError, type Mesh } from '../../../index.ts';
+import { lenient } from '../../../base/forwarding.ts';
+import { defineAgent, isQuorateError, type Mesh } from '../../../index.ts';
 import { readableOf } from '../reading.ts';
 import { responseOf } from '../responses.ts';
 import { type ChatState, checkedKey, conversation, type SettingsOf, textArgument } from './conversation.ts';
@@ -12,6 +13,7 @@ import { changesName, type Ending, follow, type LatestAnswer, type OpenAnswer } 
 import { changesIn } from './live.ts';
 import { all, messagesArguments, pageMethods, startTurn } from './page-methods.ts';
 import { refusal, turnIn } from './requests.ts';
+import type { Turn } from './turns.ts';
 import type { ChatAgent, ChatAgentOptions, ChatContext, ChatSettings } from './types.ts';
 
 const mebibyte = 1024 * 1024;
@@ -49,9 +51,8 @@ const requestArgument = v.object({
  * continues from the first step that failed. A cancelled run keeps nothing. After a crash, only the model call or tool
  * that was running starts again, and the new text replaces the old in the page.
  *
- * **Clients** with a grant for the agent may do what `respond` allows. Its methods `turn` and `send` refuse them, but
- * such a call is kept as a failed run. Grant `methods: ['submit', 'view', 'halt']` to prevent that, or
- * `methods: ['view']` for reading only.
+ * **Clients** with a grant for the agent may do what `respond` allows. Grant `methods: ['view']` for reading only.
+ * The methods `turn` and `send` are only for servers.
  *
  * **A dev server** evaluates your module again after each edit, so pass `replace: true` here, and `reuse: true` to
  * `createMesh`. Next.js also needs `serverExternalPackages: ['quorate']`. The process must keep running between
@@ -70,14 +71,20 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
 ): ChatAgent {
   const { promptTurns, maxMessageBytes } = checkCall('chatAgent', chatArguments, options, { settings });
   const { promptTurns: _turns, maxMessageBytes: _bytes, idleMs = 60_000, ...kindOptions } = options;
-  const agents = mesh.agents.define(
-    kind,
-    (context: AgentContext<ChatState>) => {
-      const chat = conversation(context, settings as unknown as SettingsOf, promptTurns);
-      return { turn: chat.turn, send: chat.send, ...pageMethods(mesh, context, chat, maxMessageBytes) };
+  const definition = defineAgent({
+    name: kind,
+    state: {} as ChatState,
+    local: (context) => conversation(context, settings as unknown as SettingsOf, promptTurns),
+    actions: {
+      turn: (call, turn: Turn) => call.local.turn(call, turn),
+      send: (call, text: string) => call.local.send(call, text),
     },
-    { ...kindOptions, idleMs, initialState: {} },
-  );
+    queries: pageMethods(mesh, maxMessageBytes),
+    clients: ['submit', 'view', 'halt'],
+    // `settings` runs outside of steps, and may call agents.
+    ...{ [lenient]: true },
+  });
+  const agents = mesh.agents.host(definition, { ...kindOptions, idleMs });
   type Chat = ReturnType<typeof agents.get>;
 
   const messages = async (chat: Chat, last: number) => (await chat.view({ last })).messages as UIMessage[];

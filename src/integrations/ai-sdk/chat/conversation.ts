@@ -3,7 +3,7 @@ import type { UIMessage } from 'ai';
 import * as v from 'valibot';
 import { ignoring, whenSettled } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
-import { type AgentContext, durable, type Flow, QuorateError } from '../../../index.ts';
+import { type ActionContext, type Flow, type LocalContext, QuorateError } from '../../../index.ts';
 import { answer } from './answer.ts';
 import { changesName, type Ending } from './following.ts';
 import { answerName, LiveAnswer, retention } from './live.ts';
@@ -24,8 +24,8 @@ const notText = 'must be the text of a message';
 export const textArgument = v.object({ text: v.pipe(v.string(notText), v.regex(/\S/, notText)) });
 
 /**
- * A client's call of `turn` or `send` is stored before it is refused, and must not be shown while it waits. No client
- * can give a run a key like this one.
+ * If a grant names `turn` or `send`, a client's call is stored before it is refused, and must not be shown while it
+ * waits. No client can give a run a key like this one.
  */
 export const checkedKey = (text: string): string => `checked.${idFrom(text)}`;
 const hasCheckedKey = (run: string): boolean => /:checked\.\w+$/.test(run);
@@ -38,9 +38,11 @@ function refuseClients({ subject }: Pick<Flow, 'subject'>): void {
 
 export type Conversation = ReturnType<typeof conversation>;
 
-export function conversation(context: AgentContext<ChatState>, settingsOf: SettingsOf, promptTurns: number) {
-  const { id, kind, lists, streams, alarms, keepAwake } = context;
-  const state = context.state as ChatState;
+type TurnContext = Pick<ActionContext<ChatState>, 'flow' | 'state'>;
+
+/** Returns the `local` of a chat's agent. */
+export function conversation(context: LocalContext<ChatState>, settingsOf: SettingsOf, promptTurns: number) {
+  const { id, key, lists, streams, alarms, keepAwake } = context;
   const history = lists.get<UIMessage>('messages');
   const changes = streams.get(changesName, retention);
   /** By run. A stop may come before its turn begins. */
@@ -55,7 +57,7 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
   }
 
   /** A turn that fails returns too. If it threw, the history would lose its question, and the tools that it has run. */
-  async function take(flow: Flow, turn: Turn): Promise<Ending> {
+  async function take({ flow, state }: TurnContext, turn: Turn): Promise<Ending> {
     const opening: Opening | string =
       state.failed?.id === turn.id
         ? { at: history.length - 1, messages: [], answer: JSON.parse(JSON.stringify(state.failed.answer)) }
@@ -70,7 +72,7 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
     const { message, ending } = await answer({
       flow: stoppable(flow, stopOf(flow.id).signal),
       id: turn.id,
-      settings: () => settingsOf({ id, key: id.slice(kind.length + 1), subject: turn.subject, alarms }),
+      settings: () => settingsOf({ id, key, subject: turn.subject, alarms }),
       earlier: await history.slice(Math.max(0, history.length - 1 - 2 * promptTurns)),
       before: opening.answer,
       show: (chunk) => live.push(chunk),
@@ -86,16 +88,17 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
   }
 
   return {
-    turn: durable(async (flow, turn: Turn) => {
-      refuseClients(flow);
-      return take(flow, turn);
-    }),
-    send: durable(async (flow, text: string) => {
+    turn(call: TurnContext, turn: Turn): Promise<Ending> {
+      refuseClients(call.flow);
+      return take(call, turn);
+    },
+    async send(call: TurnContext, text: string): Promise<Ending> {
+      const { flow } = call;
       refuseClients(flow);
       checked(textArgument, { text });
       // In a step, so that a rerun is the same turn.
-      return take(flow, serverTurn(await flow.step('id', () => idFrom(flow.id)), text));
-    }),
+      return take(call, serverTurn(await flow.step('id', () => idFrom(flow.id)), text));
+    },
     /** The run of an alarm, or a rerun, counts once it has begun. */
     isTurn: (run: string): boolean => run === begun || hasCheckedKey(run),
     stop(runs: readonly string[]): void {
@@ -110,7 +113,7 @@ export function conversation(context: AgentContext<ChatState>, settingsOf: Setti
       return shown.slice(-last);
     },
     async latest(): Promise<{ message: UIMessage; ending: Ending } | undefined> {
-      const { ending } = state;
+      const { ending } = context.state;
       const [message] = await history.slice(-1);
       return message && ending && { message, ending: { ...ending } };
     },

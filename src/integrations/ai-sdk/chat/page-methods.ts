@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checked, wholeFrom } from '../../../base/checks/arguments.ts';
-import { type AgentContext, type CallContext, isQuorateError, type Mesh, type WorkflowRun } from '../../../index.ts';
+import { type DurableMethod, isQuorateError, type Mesh, type QueryContext, type WorkflowRun } from '../../../index.ts';
 import { chunksOf } from './chunks.ts';
-import { type Conversation, checkedKey } from './conversation.ts';
+import { type ChatState, type Conversation, checkedKey } from './conversation.ts';
 import type { Ending, LatestAnswer, OpenAnswer, PageMethods } from './following.ts';
 import { answerName } from './live.ts';
 import { turnOf } from './requests.ts';
@@ -30,43 +30,46 @@ export async function startTurn(chat: Turns, turn: Turn): Promise<OpenAnswer> {
   return openAnswer(chat.id, run.id);
 }
 
-export function pageMethods(
-  { agents, workflows }: Mesh,
-  { id, kind }: Pick<AgentContext, 'id' | 'kind'>,
-  chat: Conversation,
-  maxMessageBytes: number,
-) {
+type PageContext = QueryContext<ChatState, Conversation>;
+type PageQueries = {
+  readonly [Name in keyof PageMethods]: (
+    context: PageContext,
+    asked: Parameters<PageMethods[Name]>[0],
+  ) => ReturnType<PageMethods[Name]>;
+};
+
+/** They are queries, because they must answer while a turn runs. Only turns change the history. */
+export function pageMethods({ workflows }: Mesh, maxMessageBytes: number): PageQueries {
   /** Oldest first. */
-  async function openRuns(): Promise<WorkflowRun<Ending>[]> {
+  async function openRuns(id: string): Promise<WorkflowRun<Ending>[]> {
     const open = await workflows.list({ agent: id, open: true });
     return open.map((run) => workflows.get<Ending>(run.id)).reverse();
   }
 
-  async function lastAnswer(): Promise<LatestAnswer> {
+  async function lastAnswer(chat: Conversation): Promise<LatestAnswer> {
     const latest = await chat.latest();
     if (latest === undefined) return null;
     return [{ type: 'start', messageId: latest.message.id }, ...chunksOf(latest.message), latest.ending];
   }
 
   return {
-    async submit(asked, context?: CallContext) {
+    async submit({ agents, kind, key: own, subject }, asked) {
       const { body, key } = checked(submitArguments, { body: asked?.body, key: asked?.key });
       const turn = turnOf(body, key, maxMessageBytes);
       if ('refused' in turn) return turn;
-      const self = agents.get<Pick<Conversation, 'turn'>>(kind, id.slice(kind.length + 1));
-      return startTurn(self, { ...turn, subject: context?.subject });
+      return startTurn(agents.get<{ turn: DurableMethod<Turn, Ending> }>(kind, own), { ...turn, subject });
     },
-    async view(asked) {
+    async view({ id, local: chat }, asked) {
       const { last } = checked(messagesArguments, { last: asked?.last });
       // The runs are read first, so that a turn which ends meanwhile is in the history.
-      const runs = (await openRuns()).filter((run) => chat.isTurn(run.id));
+      const runs = (await openRuns(id)).filter((run) => chat.isTurn(run.id));
       const open = (await Promise.all(runs.map(turnsOf))).flat();
       const messages = [...(await chat.messages({ last, open }))];
-      return { messages, answer: runs[0] === undefined ? await lastAnswer() : openAnswer(id, runs[0].id) };
+      return { messages, answer: runs[0] === undefined ? await lastAnswer(chat) : openAnswer(id, runs[0].id) };
     },
-    async halt(asked) {
+    async halt({ id, local: chat }, asked) {
       const { run: wanted } = checked(haltArguments, { run: asked?.run });
-      const open = await openRuns();
+      const open = await openRuns(id);
       const runs = open.slice(0, open.findIndex((run) => run.id === wanted) + 1);
       chat.stop(runs.map((run) => run.id));
       const [end] = await Promise.allSettled([runs.at(-1)?.result({ timeoutMs: stopMs })]);
@@ -75,7 +78,7 @@ export function pageMethods(
       // A run that is stuck or paused would hold up its chat for ever.
       await Promise.all(runs.map((run) => run.cancel().catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'))));
     },
-  } satisfies PageMethods;
+  };
 }
 
 /** Returns the turn of a run, or none if the run is gone or its input is too large to be shown. */

@@ -1,0 +1,204 @@
+/** A mistake is an error for a kind of `defineAgent`. Older forms work as before, and warn once. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { defineAgent, durable, type Mesh } from '../../../src/index.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+
+let sim: SimulatedMesh;
+let logged: string[];
+afterEach(() => sim.stop());
+
+async function start(): Promise<Mesh> {
+  logged = [];
+  const note = (text: unknown): void => void logged.push(String(text));
+  sim = await simulateMesh({ nodes: [{ logger: { debug() {}, info() {}, warn: note, error: note } }] });
+  return sim.nodes[0] as Mesh;
+}
+
+type Loose = (...given: unknown[]) => Promise<unknown>;
+const loosely = (method: unknown) => method as Loose & Record<'cast' | 'start' | 'stream', Loose>;
+const initialState = { wallet: { credits: 0 } };
+const counter = defineAgent({
+  name: 'counter',
+  state: initialState,
+  actions: { add: ({ state }, by: number) => (state.wallet.credits += by) },
+  queries: { read: ({ state }) => state.wallet.credits },
+});
+const defineOlder = (mesh: Mesh) =>
+  mesh.agents.define('older', ({ state }) => ({ add: durable((_, by: number) => (state.wallet.credits += by)) }), {
+    idleMs: 1_000,
+    initialState,
+  });
+
+describe('an extra argument', () => {
+  it('is refused on each reference to a definition, even before its host is known', async () => {
+    const mesh = await start();
+    expect(() => loosely(mesh.agents.get(counter, 'a').add)(1, 2)).toThrow('add({ first, second })');
+    const ada = mesh.agents.host(counter).get('a');
+    const add = loosely(ada.add);
+    for (const send of [add, add.cast, add.start, add.stream, loosely(mesh.ref<typeof ada>(ada.id).add)]) {
+      for (const extra of [[2], ['text'], [null], [[]], [new Date()], [{}, 3]])
+        expect(() => send(1, ...extra)).toThrow(expect.objectContaining({ data: { reason: 'extra-argument' } }));
+    }
+    expect(await add(1, undefined, undefined)).toBe(1);
+    expect(logged).toEqual([]);
+  });
+
+  it('is dropped for an older kind', async () => {
+    const add = loosely(defineOlder(await start()).get('a').add);
+    expect([await add(1, 5), await add(1, {}, 5)]).toEqual([1, 2]);
+    expect(logged).toEqual([expect.stringContaining('add({ first, second })')]);
+  });
+});
+
+describe('a call to an agent outside of a step', () => {
+  it('fails an action before anything is sent, unless it is a start with a key', async () => {
+    const mesh = await start();
+    const ada = mesh.agents.host(counter).get('a');
+    const sends = {
+      call: () => ada.add(1),
+      cast: () => void ada.add.cast(1),
+      start: () => ada.add.start(1),
+      stream: () => void loosely(ada.read).stream(),
+      byId: () => mesh.call(ada.id, 1, { method: 'add' }),
+      all: () => void mesh.callAll({ kind: 'counter' }, 1, { method: 'add' }),
+    };
+    const giver = defineAgent({
+      name: 'giver',
+      actions: {
+        wrongly: async (_, how: keyof typeof sends) => void (await sends[how]()),
+        async rightly({ flow, agents }) {
+          await flow.step('add', ({ key }) => agents.get(counter, 'a').add(1, { idempotencyKey: key }));
+          await ada.add.start(10, { idempotencyKey: flow.id });
+          await flow.sleep(100_000);
+        },
+      },
+    });
+    const bob = mesh.agents.host(giver).get('b');
+    for (const how of Object.keys(sends))
+      await expect(bob.wrongly(how as 'call'), how).rejects.toThrow(/outside of a step.*Write: await flow\.step\(/);
+    await bob.rightly.start();
+    await sim.advance(110_000);
+    expect(await ada.read()).toBe(11);
+  });
+
+  it('is sent from a durable method or a workflow', async () => {
+    const mesh = await start();
+    const ada = mesh.agents.host(counter).get('a');
+    const give = () => ada.add(1);
+    const bob = mesh.agents.define('giver', () => ({ give: durable(give) }), { idleMs: 1_000, initialState }).get('b');
+    const gifts = mesh.workflows.define('gift', give);
+    expect([await bob.give(), await bob.give(), await (await gifts.start(undefined)).result()]).toEqual([1, 2, 3]);
+    expect(logged).toEqual([
+      expect.stringContaining("'giver.give' calls 'add'"),
+      expect.stringContaining("'gift' calls"),
+    ]);
+  });
+});
+
+describe('a change that would be lost', () => {
+  it('fails a query, also of a kind without actions', async () => {
+    const reader = defineAgent({
+      name: 'reader',
+      state: { n: 0, items: [1] },
+      queries: {
+        top: ({ state }) => void Object.assign(state, { n: 1 }),
+        deep: ({ state }) => (state.items as number[]).push(1),
+        later: async ({ state }) => (state.items as number[]).pop(),
+        list: ({ lists }) => (lists.get('a') as unknown as number[]).push(1),
+        alarm: ({ alarms }) => loosely(Reflect.get(alarms, 'delete'))('a'),
+        async *streamed({ state }) {
+          yield (state.items as number[]).push(1);
+        },
+      },
+    });
+    const ada = (await start()).agents.host(reader).get('a');
+    for (const query of [
+      ada.top,
+      ada.deep,
+      ada.later,
+      ada.list,
+      ada.alarm,
+      () => Array.fromAsync(ada.streamed.stream()),
+    ])
+      await expect(query()).rejects.toThrow(/query only reads.*to actions/);
+  });
+
+  it('fails a step, however it reaches the state', async () => {
+    const stepper = defineAgent({
+      name: 'stepper',
+      state: initialState,
+      actions: {
+        direct: ({ flow, state }) => flow.step('add', () => state.wallet.credits++),
+        byReference: ({ flow, state: { wallet } }) => flow.step('add', () => wallet.credits++, { retries: 3 }),
+      },
+      queries: { read: ({ state }) => state.wallet.credits },
+    });
+    const ada = (await start()).agents.host(stepper).get('a');
+    for (const action of [ada.direct, ada.byReference]) await expect(action()).rejects.toThrow('after the step');
+    expect(await ada.read()).toBe(0);
+  });
+
+  it('throws after its action has returned, and leaves the objects of the application alone', async () => {
+    const gate = Promise.withResolvers<void>();
+    const late: Promise<unknown>[] = [];
+    const own = { n: 0 };
+    const hasty = defineAgent({
+      name: 'hasty',
+      state: { ...initialState, own: { n: 0 } },
+      actions: {
+        begin({ state, lists }) {
+          const { wallet } = state;
+          state.own = own;
+          const changes = [() => Object.assign(state, { own }), () => lists.get('a').push(1), () => wallet.credits++];
+          late.push(...changes.map((change) => gate.promise.then<unknown>(change).catch(String)));
+        },
+      },
+    });
+    await (await start()).agents.host(hasty).get('a').begin();
+    gate.resolve();
+    const advice = expect.stringContaining('Write await before');
+    expect(await Promise.all(late)).toEqual([advice, advice, expect.stringContaining('read only')]);
+    expect(Object.isFrozen(own)).toBe(false);
+  });
+
+  it('is logged when an older kind falls asleep without saving it', async () => {
+    const { agents } = await start();
+    for (const name of ['saves', 'forgets', 'lists']) {
+      const kind = agents.define(
+        name,
+        ({ state, save, lists }) => {
+          state.wakes += 1;
+          return {
+            async add() {
+              if (name !== 'forgets') lists.get('a').push(1);
+              if (name !== 'lists') state.n += 1;
+              if (name === 'saves') await save(state);
+            },
+          };
+        },
+        { idleMs: 1_000, initialState: { n: 0, wakes: 0 } },
+      );
+      for (const key of ['a', 'b']) await kind.get(key).add();
+      await sim.advance(5_000);
+    }
+    expect(logged).toEqual(['forgets', 'lists'].map((name) => expect.stringContaining(`'${name}' fell asleep with`)));
+  });
+});
+
+describe('a new field', () => {
+  it('has its default in an existing agent and its view, and outlasts a rollback', async () => {
+    const { agents } = await start();
+    await agents.host(counter).get('a').add(1);
+    const newer = defineAgent({
+      name: 'counter',
+      state: { wallet: { credits: 0, tokens: 7 } },
+      actions: { use: ({ state }) => --state.wallet.tokens },
+      publish: ({ wallet }) => wallet,
+    });
+    const kind = agents.host(newer, { replace: true });
+    expect((await kind.watch('a')[Symbol.asyncIterator]().next()).value).toEqual({ credits: 1, tokens: 7 });
+    expect(await kind.get('a').use()).toBe(6);
+    expect(await agents.host(counter, { replace: true }).get('a').add(1)).toBe(2);
+    expect(await agents.host(newer, { replace: true }).get('a').use()).toBe(5);
+  });
+});
