@@ -143,7 +143,7 @@ async function sitesOf(
   if (health !== undefined) sites.push({ at: health, routes: {} });
   if (metrics !== undefined) sites.push({ at: metrics, routes: { ...measured?.routes } });
   if (dashboard !== undefined) {
-    const { dashboardSite } = await import('../../integrations/dashboard/serve.ts');
+    const { dashboardSite } = await import('../../integrations/dashboard/site.ts');
     sites.push(dashboardSite(dashboard, mesh, { started: given({ bootstrap }), changes: dashboardChanges }));
   }
   if (options.http !== undefined) {

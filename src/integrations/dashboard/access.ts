@@ -4,11 +4,14 @@
  * A browser never sends the token by itself, so other sites cannot use it. But it does send a cookie, and a check may
  * trust a whole network. So the check counts only for the dashboard's own page, which rules out CSRF and DNS rebinding.
  */
+import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import { hasToken } from '../web/requests.ts';
 import type { DashboardHandlerOptions } from './options.ts';
 
 export type DashboardAccess = Pick<DashboardHandlerOptions, 'token' | 'authorize' | 'origin'>;
+
+export const newToken = (): string => randomBytes(18).toString('base64url');
 
 /** Resolves with what admits the request, or with a sentence that tells its sender how to get in. */
 export async function admission(

@@ -1,10 +1,9 @@
 /** Puts the dashboard on an application's server, on a port of its own, or behind a `fetch` handler. */
-import { randomBytes } from 'node:crypto';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Mesh } from '../../index.ts';
 import { type Answer, originOf, respond, serveWeb, type WebServer } from '../web/server.ts';
-import type { ListenAddress, Site } from '../web/sites.ts';
-import { DashboardHandler, type HandlerSettings } from './handler.ts';
+import { newToken } from './access.ts';
+import { DashboardHandler } from './handler.ts';
 import {
   type Dashboard,
   type DashboardHandlerOptions,
@@ -12,8 +11,6 @@ import {
   handlerSettings,
   serverSettings,
 } from './options.ts';
-
-const newToken = (): string => randomBytes(18).toString('base64url');
 
 /**
  * Serves the dashboard at `/quorate` on your `server`, or else on a free port of loopback. It shows your users' data,
@@ -72,20 +69,6 @@ export function dashboardHandler<Custom, Services>(
   const handler = new DashboardHandler(mesh as unknown as Mesh, handlerSettings(options));
   mesh.on('stopped', () => handler.close());
   return handler.answer;
-}
-
-/** Returns the dashboard of `quorate up`, which may share its port with other sites. */
-export function dashboardSite(
-  at: ListenAddress,
-  mesh: Mesh,
-  settings: Pick<HandlerSettings, 'changes' | 'started'>,
-): Site {
-  const token = newToken();
-  return {
-    at,
-    page: `/#token=${token}`,
-    routes: { '/': new DashboardHandler(mesh, { ...settings, token, path: '' }) },
-  };
 }
 
 /** Takes the requests below `path` before any listener sees them, because each listener would answer them too. */

@@ -7,6 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { connect } from '../../../src/client.ts';
 import { type DashboardOptions, dashboardHandler, serveClients, serveDashboard } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { dashboardSite } from '../../../src/integrations/dashboard/site.ts';
+import { serveSites } from '../../../src/integrations/web/sites.ts';
 
 let mesh: Mesh;
 beforeAll(async () => {
@@ -185,4 +187,13 @@ it('refuses options that cannot work', async () => {
   await expect(serveDashboard(mesh, { server: createServer(), path: '/' })).rejects.toThrow(/path must be/);
   const port = Number(new URL((await served()).url).port);
   await expect(serveDashboard(mesh, { port })).rejects.toMatchObject({ code: 'PORT_IN_USE' });
+});
+
+it('is a site of `quorate up`, beside the health checks', async () => {
+  const [server] = await serveSites(mesh, [dashboardSite({ port: 0 }, mesh, { changes: false })]);
+  onTestFinished(() => server?.stop());
+  const link = server?.page ?? '';
+  expect(await ask(link, members)).toMatch(ofMembers);
+  expect(await ask(link, members, {})).toMatch(/^401/);
+  expect(await read(new URL('livez', link))).toBe('alive\n');
 });
