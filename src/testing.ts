@@ -1,3 +1,5 @@
-/** `quorate/testing`: a mesh of simulated nodes, for testing agents against network partitions and crashes. */
+/** `quorate/testing`: a mesh of simulated nodes, for testing agents against partitions, crashes and deploys. */
+export type { DeployCheckOptions, DeployProblem, DeployProgress, DeployReport } from './agents/deploys/report.ts';
+export { type BackupToCheck, checkDeploy, type DeployedCode } from './testing/check-deploy.ts';
 export type { Latency, SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
 export { type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';

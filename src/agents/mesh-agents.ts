@@ -2,6 +2,7 @@ import { reportUnless } from '../base/catching.ts';
 import { checkCall, checked } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { deploys } from '../base/forwarding.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
@@ -55,6 +56,7 @@ import {
 } from './arguments.ts';
 import type { AgentFeatures, PlainContext } from './context.ts';
 import { isAgentDefinition, kindOf } from './definition/hosting.ts';
+import { Deploys } from './deploys/deploys.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
@@ -114,6 +116,7 @@ export class MeshAgents implements Agents {
   readonly namedValues: () => NamedValue[];
   /** What the hosts of each kind say about it. */
   readonly hosts: KindHosts;
+  readonly [deploys]: Deploys;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
@@ -142,7 +145,7 @@ export class MeshAgents implements Agents {
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
     this.#runs = new MeshWorkflows(parts.workflows.worker.store);
-    const durable = new DurableHost(this.#runs);
+    const durable = new DurableHost(this.#runs, (kind) => this.#sleep.kinds.takesNamedKeys(kind));
     parts.messaging.dispatcher.durable = durable;
     parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;
     this.#supervisor = new Supervisor({
@@ -173,6 +176,12 @@ export class MeshAgents implements Agents {
         has: (id) => supervised.needsSpec(id),
         start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
       },
+    });
+    this[deploys] = new Deploys({
+      ...parts,
+      workers: [parts.workflows.worker, this.#runs.worker],
+      kinds: this.#sleep.kinds,
+      take: (id) => this.#bringHere(id),
     });
     serveViews(parts, kinds);
     this.#views = new ViewWatches({ ...parts, kinds: this.#sleep.kinds });
@@ -208,18 +217,27 @@ export class MeshAgents implements Agents {
     const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
     const hosted: HostedKind = sleeping ?? { config, factory: make };
     const former = this.#kinds.get(kind);
-    this.#supervisor.define(hosted);
+    const runs = !this[deploys].isCollecting;
+    if (runs) this.#supervisor.define(hosted);
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));
-    if (sleeping !== undefined) this.#sleep.define(sleeping);
+    if (sleeping !== undefined && runs) this.#sleep.define(sleeping);
+    const forget = this[deploys].define({ config, factory: factory as never });
     return {
       name: kind,
       start: (startOptions) => this.start<Api>(kind, startOptions),
       get: (key) => this.get<Api>(kind, key),
       watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
       [Symbol.asyncDispose]: async () => {
+        forget();
         await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
       },
     };
+  }
+
+  async #bringHere(id: AgentId): Promise<void> {
+    const { self } = this.#parts.entries;
+    const { node } = await this.#sleep.wake(id, { node: self }, {});
+    if (node !== self) await this.#sleep.move(id, self, {});
   }
 
   #rulesOf(id: AgentId): KindRules | undefined {
@@ -438,12 +456,14 @@ export class MeshAgents implements Agents {
 
   /** Moves the agents of this node to other nodes that can run them. */
   async drain(): Promise<void> {
+    this[deploys].stop();
     await Promise.all([this.#supervisor.drain(false), this.#sleep.drain(false)]);
   }
 
   /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
   async close(): Promise<void> {
     this.#parts.resumption.leave();
+    this[deploys].stop();
     try {
       await Promise.all([this.#supervisor.drain(true), this.#sleep.drain(true)]);
     } finally {

@@ -22,6 +22,7 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
   return (target, options, hasExtra) => {
     if (hasExtra) report(extraArgument(options?.method ?? ''), typeof target === 'string' && isStrict(target));
     const place = inRun.getStore();
+    place?.tenure.run.onSend?.();
     if (place === undefined || place.step !== undefined || place.tenure.over.aborted) return;
     // The validators store one run for each key, however often it is started.
     if (options?.idempotencyKey !== undefined && `${options.method}`.endsWith(startSuffix)) return;

@@ -1,4 +1,6 @@
-/** What a mesh offers beyond its public API, to adapters and to the proxies of code in clients (`control/serving`). */
+/** What a mesh offers beyond its public API: to adapters, to its operations, and to the proxies of code in clients. */
+
+import { QuorateError } from './errors.ts';
 
 /** A durable method has its code under this key, which all copies of this library share. */
 export const durableCode: unique symbol = Symbol.for('quorate.durable');
@@ -9,7 +11,10 @@ export const durableCode: unique symbol = Symbol.for('quorate.durable');
  */
 export const lenient: unique symbol = Symbol.for('quorate.lenient');
 
-/** Marks the code of a workflow as a proxy. Each `Flow` has its `RunControl` under the same key. */
+/**
+ * Marks the code of a workflow, or the factory of a kind, as a proxy. Each `Flow` has its `RunControl` under the same
+ * key.
+ */
 export const forwarded: unique symbol = Symbol.for('quorate.forwarded');
 
 export interface RunControl {
@@ -21,6 +26,33 @@ export interface RunControl {
   handOver(): Promise<void>;
   /** Gives the run back at once, and counts that as the loss of its process. */
   abandon(): Promise<void>;
+}
+
+/** `mesh.agents` has its `DeployControl` under this key. */
+export const deploys: unique symbol = Symbol.for('quorate.deploys');
+
+export interface DeployControl {
+  /** Answers a query of the agreed state. Both are encoded. */
+  query(query: Uint8Array): Promise<Uint8Array>;
+  /** Loads the large value that an answer refers to. */
+  load(stored: Uint8Array): Promise<Uint8Array>;
+  /** Has the hosts replay the durable calls that wait while their agents sleep. */
+  parkedCalls(signal: AbortSignal): Promise<ParkedCalls>;
+}
+
+export interface ParkedCalls {
+  readonly checked: number;
+  /** False if there are more calls than the hosts had time for. */
+  readonly isWhole: boolean;
+  /** For each call that no host's code can continue: why, and what to do. */
+  readonly problems: readonly string[];
+}
+
+/** Throws `NOT_PERMITTED` for a node that holds only its zone. */
+export function deploysOf({ agents }: { readonly agents: object }): DeployControl {
+  if (deploys in agents) return agents[deploys] as DeployControl;
+  const text = "A node with replicate: 'zone' cannot check open runs. Use a node that knows the whole mesh.";
+  throw new QuorateError('NOT_PERMITTED', text);
 }
 
 /** A handler throws it if its process is gone. The caller gets the error for a lost host. */

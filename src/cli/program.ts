@@ -11,6 +11,7 @@ import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover } from './commands/backup.ts';
+import { check } from './commands/check.ts';
 import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
@@ -41,7 +42,7 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
 
 /** All commands, under the headings of the help. */
 const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
-  ['Projects and nodes:', [init, up, keygen, backup, restore, recover, demo]],
+  ['Projects and nodes:', [init, up, check, keygen, backup, restore, recover, demo]],
   ...Object.entries(operationsByHeading).map(([heading, all]) => [heading, all.flatMap(commandsOf)] as const),
   ['Tasks, workflows and shared state:', [verify]],
   ['The mesh and its agents:', [mcp, repo]],

@@ -8,6 +8,7 @@ import type { Mesh } from '../node/mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 import { access } from './operations/access.ts';
 import { agents, agentsList } from './operations/agents.ts';
+import { readState } from './operations/agreed-state.ts';
 import { atoms } from './operations/atoms.ts';
 import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
@@ -71,6 +72,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...streams,
     ...documents,
     scoped(storage),
+    readState,
   ],
 };
 

@@ -50,6 +50,13 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
    * process. The seed then no longer decides the whole run. Default false.
    */
   readonly realTime?: boolean;
+  /**
+   * Replays each durable call and workflow run when it returns, as if a crash had come long before. It fails with
+   * `DEFINITION_CONFLICT` if the replay makes other calls, or has another result or state. That finds `Date.now()`,
+   * randomness and other changing values between steps. The replay runs no step, but it does run an agent's `local` or
+   * factory. Default false.
+   */
+  readonly replay?: boolean;
 }
 
 const maxNodes = 100;
@@ -80,6 +87,7 @@ const schema = v.object({
   loss: v.optional(numberFrom(0, 0.9), 0),
   validators: v.optional(wholeFrom(1, 64)),
   realTime: v.optional(v.boolean('must be true or false'), false),
+  replay: v.optional(v.boolean('must be true or false'), false),
 });
 
 export interface ResolvedSimulation {
@@ -90,6 +98,7 @@ export interface ResolvedSimulation {
   readonly loss: number;
   readonly validators: number;
   readonly realTime: boolean;
+  readonly replay: boolean;
 }
 
 /** Validates the options. Throws `INVALID_OPTIONS` (with `data.fields`), or `INVALID_ARGUMENT` for an unknown one. */
@@ -102,6 +111,7 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
     loss: true,
     validators: true,
     realTime: true,
+    replay: true,
   });
   const parsed = v.safeParse(schema, options);
   if (!parsed.success) throw wrongOptions(problemsIn(parsed.issues));

@@ -6,7 +6,9 @@
  */
 
 import { setTimeout as realPause } from 'node:timers/promises';
+import type { Deploys } from '../agents/deploys/deploys.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
+import { deploysOf } from '../base/forwarding.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
@@ -29,6 +31,7 @@ import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import type { GroupDefinition } from '../protocols/store/group/definition.ts';
 import { MemoryChunkStore } from '../storage/chunk-store.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
+import { auditWith } from './audit.ts';
 import { MemoryFiles, MemoryStores } from './memory-files.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 
@@ -140,14 +143,16 @@ class Simulation implements SimulatedMesh {
   /** The meshes of all incarnations. */
   readonly #meshes: Mesh[] = [];
   readonly #extend: ExtendHost | undefined;
+  readonly #replays: boolean;
   readonly #time: Promise<void>;
   #isOver = false;
 
   constructor(
-    { nodes, seed, latency, zoneLatency = latency, loss, validators, realTime }: ResolvedSimulation,
+    { nodes, seed, latency, zoneLatency = latency, loss, validators, realTime, replay }: ResolvedSimulation,
     extend?: ExtendHost,
   ) {
     this.#extend = extend;
+    this.#replays = replay;
     const zones = new Map<NodeId, string>();
     this.#world = new SimulatedWorld({
       seed,
@@ -295,6 +300,7 @@ class Simulation implements SimulatedMesh {
         assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) })),
       },
     );
+    if (this.#replays && options.replicate !== 'zone') (deploysOf(mesh) as Deploys).audit(auditWith);
     this.#meshes.push(mesh);
     persistent.mesh = mesh;
     return mesh;

@@ -37,7 +37,7 @@ export interface ActionContext<State, Local = unknown> extends CommonContext, Pi
   /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
   readonly state: State;
   /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
-  readonly flow: Flow;
+  readonly flow: Omit<Flow, 'patched'> & { patched(name: string): boolean };
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
   readonly alarms: AgentAlarms;
   /** The subject of the client that called, or the one that a member has stated. */

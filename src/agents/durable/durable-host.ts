@@ -1,7 +1,7 @@
 /** The host's side of durable methods: it passes calls and assigned runs to the runners of this node's agents. */
 
 import { runIdOf } from '../../base/access/owned-ids.ts';
-import { whenSettled } from '../../base/catching.ts';
+import { ignoring, whenSettled } from '../../base/catching.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
@@ -21,23 +21,27 @@ import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
 import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
 import type { KindConfig } from '../kind-options.ts';
-import { type Commit, type Draft, drafts, type Memory } from '../memory.ts';
+import { type Commit, drafts, type Memory } from '../memory.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
 import { withCheckedSteps } from './checked-steps.ts';
+import { changesIn, newDraft } from './drafts.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
 
 export class DurableHost implements DurableRuns {
   readonly #workflows: MeshWorkflows;
+  readonly #takesNamedKeys: (kind: string) => boolean;
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
   readonly #early = new Map<AgentId, Assignment>();
   #owned: OwnedRuns | undefined;
 
-  constructor(workflows: MeshWorkflows) {
+  /** `takesNamedKeys` says whether every host of a kind can continue a call whose keys are named. */
+  constructor(workflows: MeshWorkflows, takesNamedKeys: (kind: string) => boolean) {
     this.#workflows = workflows;
+    this.#takesNamedKeys = takesNamedKeys;
   }
 
   runnerOf(agent: AgentId): AgentRunner | undefined {
@@ -58,8 +62,8 @@ export class DurableHost implements DurableRuns {
     const { worker } = this.#workflows;
     const { id } = record;
     this.#owned ??= worker.followAgents((assignment) => this.#execute(assignment));
-    const [owned, context] = [this.#owned, this.#context];
-    const runner = new AgentRunner({ worker, owned, context, config, handler, memory, record });
+    const [owned, context, takesNamedKeys] = [this.#owned, this.#context, this.#takesNamedKeys];
+    const runner = new AgentRunner({ worker, owned, context, config, handler, memory, record, takesNamedKeys });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
     const early = this.#early.get(id);
@@ -117,6 +121,7 @@ interface RunnerParts {
   readonly handler: AgentHandler;
   readonly memory: Memory;
   readonly record: FencedStore;
+  readonly takesNamedKeys: (kind: string) => boolean;
 }
 
 /** The most steps of one call that run at once: the default of a workflow. */
@@ -163,7 +168,7 @@ export class AgentRunner {
   }
 
   async #startRun(id: string, input: Uint8Array, { method, trace, subject }: DurableCall): Promise<void> {
-    const { worker, owned, config, memory, record } = this.#parts;
+    const { worker, owned, config, memory, record, takesNamedKeys } = this.#parts;
     const { id: agent, token: hold, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
@@ -181,7 +186,11 @@ export class AgentRunner {
     let answer: Answer;
     try {
       await memory.storeVersion();
-      answer = await worker.store.client.repeat(command, resentUntil(signal));
+      const send = (sent: Sent): Promise<Answer> => worker.store.client.repeat(sent, resentUntil(signal));
+      // Validators of 0.2.0 refuse the field.
+      const named =
+        takesNamedKeys(config.name) && send({ ...command, namedKeys: true } as Sent).catch(ignoring('WRONG_VERSION'));
+      answer = (await named) || (await send(command));
     } catch (error) {
       if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
       throw signal.aborted ? unknownOutcome(agent, 'agent-gone') : error;
@@ -206,13 +215,7 @@ export class AgentRunner {
     const method = assignment.workflow.slice(config.name.length + 1);
     const found = findMethod(handler, method);
     const code = durableCodeOf(found);
-    const draft: Draft = {
-      memory,
-      lists: new Map(),
-      uses: 0,
-      step: () => execution.currentStep,
-      isRunning: () => !execution.isOver,
-    };
+    const draft = newDraft(memory, () => execution);
     let commit: Commit | undefined;
     const execution: Execution = worker.executionOf(assignment, owned, {
       slots: this.#slots,
@@ -233,6 +236,7 @@ export class AgentRunner {
       beforeEnd: () => {
         commit = memory.prepare(draft);
       },
+      changes: () => changesIn(draft),
       sendEnd: (command) => commit && this.#commit(commit, command),
     });
     this.#execution = execution;

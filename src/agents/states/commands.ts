@@ -95,6 +95,9 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.record'), id: name }),
   v.strictObject({ kind: v.literal('states.records'), of: name, prefix, after: v.optional(name) }),
   v.strictObject({ kind: v.literal('states.lists'), id: name }),
+  /** What a take would bring. */
+  v.strictObject({ kind: v.literal('states.peek'), id: name }),
+  /** With the token 0, it is a read of a dry run, which holds nothing. */
   v.strictObject({ kind: v.literal('states.items'), id: name, token: whole(), list, start: whole(), end: whole() }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
@@ -121,6 +124,7 @@ export const withdrawnSchema = v.tuple([v.string(), whole()]);
 export const attendedSchema = v.object({ session: whole(), withdrawn: v.array(withdrawnSchema) });
 /** The name and the length of each list of an agent. */
 export const listsSchema = v.array(v.tuple([v.string(), whole()]));
+export const peekedSchema = v.object({ saves: savesSchema, lists: listsSchema, input: v.optional(storedValue) });
 /** [index of the first item, number of items, an encoded array that begins with them]. */
 export const segmentsSchema = v.array(v.tuple([whole(), whole(), storedValue]));
 export type Segment = v.InferOutput<typeof segmentsSchema>[number];

@@ -123,9 +123,13 @@ export class StatesReducer implements RowReducer<Command, Query> {
         return done(recordOf(rows, query.id, savesOf(rows, query.id)));
       case 'states.lists':
         return done(listsOf(rows, query.id));
+      case 'states.peek': {
+        const { id } = query;
+        return done({ saves: published(savesOf(rows, id)), lists: listsOf(rows, id), input: rows.get(inputs, [id]) });
+      }
       case 'states.items': {
         const { id, token, list, start, end } = query;
-        if (validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
+        if (token !== 0 && validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
         return done(pageOfItems(rows, id, list, start, end));
       }
       case 'states.count':

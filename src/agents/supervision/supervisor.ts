@@ -181,6 +181,7 @@ export class Supervisor {
     const { capabilities } = metadata;
     this.specs.hosts.offer(name, {
       ...sleep,
+      ...('mayBeDurable' in sleep && { namedKeys: true }),
       ...(publishes !== undefined && { publishes }),
       rules,
       capabilities,

@@ -1,6 +1,7 @@
 /** The checks that run inside a node. `quorate doctor` adds those that must run outside it. */
 import { messageOf } from '../../base/errors.ts';
-import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { deploys, deploysOf } from '../../base/forwarding.ts';
+import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { readStorage } from '../diagnosis/storage.ts';
@@ -8,6 +9,7 @@ import { operation } from '../operation.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
 import { concernsOfWork, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/local-state.ts';
+import { plural } from '../text.ts';
 
 export const doctor = operation({
   name: 'doctor',
@@ -26,9 +28,28 @@ export const doctor = operation({
     // The finding of health names one of the runs. It adds nothing if the work was read.
     const isCovered = ({ check, advice = '' }: Finding): boolean =>
       check === 'runs' && work.some(({ found }) => found.includes(advice));
-    return [...findings.filter((finding) => !isCovered(finding)), ...others, ...work];
+    return [
+      ...findings.filter((finding) => !isCovered(finding)),
+      ...others,
+      ...work,
+      ...(await checkDeployedCode(mesh, signal)),
+    ];
   },
 });
+
+/** A call that waits while its agent sleeps meets the deployed code only when it wakes. This finds the trouble before. */
+async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
+  if (!(deploys in mesh.agents)) return []; // A node that holds only its zone does not know the hosts.
+  const { checked, isWhole, problems } = await deploysOf(mesh).parkedCalls(signal);
+  const [first] = problems;
+  const all = "'quorate check FILE' tries all open calls against a module.";
+  if (first !== undefined) {
+    const count = `${isWhole ? '' : 'At least '}${plural(problems.length, 'waiting call')}`;
+    return [warn('deploy', `${count} would get stuck on the deployed code. ${first}`, all)];
+  }
+  if (checked === 0) return [];
+  return [ok('deploy', `The deployed code fits ${isWhole ? '' : 'the newest '}${plural(checked, 'waiting call')}`)];
+}
 
 /** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {

@@ -1,7 +1,7 @@
 /** Forwards the calls of a kind's agents to serving clients. An agent keeps its worker while the worker serves. */
 import { warnUnless } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { durableCode, HostLost } from '../../base/forwarding.ts';
+import { durableCode, forwarded, HostLost } from '../../base/forwarding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
 import type { Offer } from './messages.ts';
@@ -24,7 +24,8 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
         Object.hasOwn(state, field) ? state[field] : usual,
       ]),
     );
-  const kind = mesh.agents.define(name, (context) => new Instance(offer, workers, context).handler(), {
+  const factory = (context: Context) => new Instance(offer, workers, context).handler();
+  const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true }), {
     ...options,
     initialState,
     methods: describedMethods(methods),

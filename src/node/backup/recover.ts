@@ -245,7 +245,8 @@ async function noNode(dataDir: string): Promise<QuorateError> {
   );
 }
 
-function noValidator(source: string): QuorateError {
+/** @internal */
+export function noValidator(source: string): QuorateError {
   const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was, usually node-1. If none is left and there is no archive, start one host with an empty directory and --found now, and run 'quorate validators follow' with its group.`;
   return new QuorateError('INVALID_ARGUMENT', message, { source });
 }

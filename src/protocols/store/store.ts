@@ -43,6 +43,7 @@ export {
 export { type CommandClient, isExpected, isRetryable } from './client/client.ts';
 export type { TopicListener } from './client/keyed-waits.ts';
 export type { RetryOptions, Sent } from './client/ordering.ts';
+export { ReadingClient, type StateReader } from './client/reading-client.ts';
 export {
   grantLost,
   isOver,

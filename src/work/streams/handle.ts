@@ -8,6 +8,7 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingArguments, orderingOptions, parseReply } from '../../protocols/store/store.ts';
 import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
 import { type CurrentWork, currentWork, mayBeRetried } from './current-work.ts';
+import { dryWriter, isDry } from './dry.ts';
 import { errorIn, restarted } from './errors.ts';
 import { formatOffset, offsetPattern } from './offsets.ts';
 import { type NamedParts, readAs } from './positions.ts';
@@ -20,6 +21,7 @@ import type {
   StreamInfo,
   StreamItem,
   StreamStatus,
+  StreamWriter,
 } from './streams.ts';
 import type { Writer } from './writer.ts';
 import type { Writing } from './writing.ts';
@@ -68,8 +70,9 @@ export class StreamHandle<T> implements Stream<T> {
     this.#parts = parts;
   }
 
-  async open(options?: OpenStreamOptions): Promise<Writer<T>> {
-    const { owner, store } = this.#parts;
+  async open(options?: OpenStreamOptions): Promise<StreamWriter<T>> {
+    const { owner, store, config } = this.#parts;
+    if (isDry(config.agentToken, options?.token)) return dryWriter();
     const [writer, work] = await this.#open(options);
     work?.watch?.(writer);
     const threw = 'The handler that opened the stream threw, and did not end it.';
@@ -91,6 +94,7 @@ export class StreamHandle<T> implements Stream<T> {
 
   async pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void> {
     checked(sourceArgument, { source });
+    if (isDry(this.#parts.config.agentToken, options?.token)) return void (await Array.fromAsync(source, () => 0));
     const [writer, work] = await this.#open(options);
     work?.watch?.(writer);
     const isRetried = options?.token === undefined ? work?.isRetried : mayBeRetried;
@@ -99,6 +103,7 @@ export class StreamHandle<T> implements Stream<T> {
 
   async append(value: T): Promise<string> {
     const { writing, name, config, owner } = this.#parts;
+    if (isDry(config.agentToken)) return formatOffset({ id: '0-0', position: 0, stamp: undefined });
     owner?.signal.throwIfAborted();
     return writing.append({ name, ...config }, value);
   }
@@ -141,6 +146,7 @@ export class StreamHandle<T> implements Stream<T> {
 
   async #delete(command: { kind: string; reader?: string }, options: OrderingOptions | undefined): Promise<boolean> {
     const { client } = this.#parts.store;
+    if (isDry(this.#parts.config.agentToken)) return false;
     return parseReply(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
   }
 

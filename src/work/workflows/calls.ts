@@ -45,6 +45,25 @@ export interface Flow {
   /** In generic code, the type of the result cannot say that methods do not arrive. */
   step<T>(name: string, run: (context: StepContext) => T | Promise<T>, options?: StepOptions<T>): Promise<T>;
   /**
+   * Returns whether this run takes the new path of a change to the code. It is false for a run that had passed this line
+   * before the change, and otherwise true. The answer for a name stays the same for the whole run.
+   *
+   * @remarks
+   * Ask just before the calls that differ. A run that has taken the new path needs code that has it, so after a rollback
+   * it is `stuck` until that code is back. Delete the line and the old path once no open run needs them: `quorate check`
+   * tells you. Recording the answer costs one commit.
+   *
+   * A workflow without `namedKeys` also gets false if its process died right at this line, because the old path may
+   * have begun.
+   *
+   * Its type is `(name: string) => boolean`. Your own `Flow`, such as a test double, may leave it out.
+   *
+   * @example
+   * if (flow.patched('screen')) await flow.step('screen', () => screen(order));
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: as for `replay`, flows that were written before it must still compile.
+  patched?: any;
+  /**
    * Runs functions concurrently, at most `concurrency` (default 10) at once, and resolves with their results in order.
    */
   all<const Tasks extends readonly (() => unknown)[]>(
@@ -86,7 +105,8 @@ export interface Flow {
   event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
   /**
    * Waits for approval through `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` if
-   * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given.
+   * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given. An answer counts only for the question that
+   * was shown: if a replay asks another, the run is `stuck`.
    */
   approve(name: string, question?: unknown, options?: AskOptions): Promise<Approval>;
   /**
@@ -183,9 +203,13 @@ export interface StepContext {
    * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
    *
    * @remarks
-   * Treat it as opaque. It is `order-17/0` for the first call of the run `order-17`. If the id may have been used
-   * before, or the run has continued as new, it has a mark: `order-17~4711/0`. So a key is never reused for other work,
-   * except in an `optimistic` run, or after the restart of a single process that keeps its runs in memory.
+   * Treat it as opaque. In the call of an agent, and with `namedKeys`, it comes from the step's name and the number of
+   * earlier steps with that name, so give a step that you add a name of its own. In other workflows it comes from the
+   * position: `order-17/0` is the first call of the run `order-17`.
+   *
+   * If the id may have been used before, or the run has continued as new, the key has a mark: `order-17~4711/0`. So it
+   * is never reused for other work, except in an `optimistic` run, or after the restart of a single process that keeps
+   * its runs in memory.
    */
   readonly key: string;
   /**

@@ -15,6 +15,7 @@ export interface Definition {
   readonly since: number;
   readonly keepMs: number | undefined;
   readonly optimistic: boolean;
+  readonly namedKeys: boolean;
   readonly slots: Semaphore;
   readonly code: (flow: Flow, input: never) => unknown;
 }
@@ -30,6 +31,7 @@ const definitionArguments = v.object({
   concurrency: v.optional(wholeFrom(1, 10_000), 100),
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
   optimistic: v.optional(v.boolean('must be true or false'), false),
+  namedKeys: v.optional(v.boolean('must be true or false'), false),
   replace: v.optional(v.boolean('must be true or false'), false),
 });
 
@@ -52,7 +54,7 @@ export class Definitions {
   /** Returns the new definition, and those that it has replaced. */
   add(name: string, code: Definition['code'], options: WorkflowOptions): readonly [Definition, readonly Definition[]] {
     const given = checkCall('define', definitionArguments, options, { name, code });
-    const { version, since = version, concurrency, keepMs, optimistic, replace } = given;
+    const { version, since = version, concurrency, keepMs, optimistic, namedKeys, replace } = given;
     checked(v.object({ since: wholeFrom(1, version) }), { since });
     if (forwarded in code && this.#all.some((one) => one.name === name && !(forwarded in one.code)))
       throw new QuorateError('ALREADY_EXISTS', `The node's own code defines '${name}'. Serve another name.`, { name });
@@ -68,7 +70,16 @@ export class Definitions {
     }
     // The steps that the old code has begun still count.
     same?.slots.resize(concurrency);
-    const added = { name, version, since, keepMs, optimistic, code, slots: same?.slots ?? this.#newSlots(concurrency) };
+    const added = {
+      name,
+      version,
+      since,
+      keepMs,
+      optimistic,
+      namedKeys,
+      code,
+      slots: same?.slots ?? this.#newSlots(concurrency),
+    };
     this.#all = [...this.#all.filter((one) => !replaced.includes(one)), added];
     return [added, replaced];
   }

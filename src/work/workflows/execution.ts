@@ -1,8 +1,9 @@
 /**
  * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
  * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
- * to the journal before the code receives it, unless the run is optimistic (`optimism.ts`). If the name of a call
- * differs from the journal's entry for that number, the code has changed.
+ * to the journal before the code receives it, unless the run is optimistic (`optimism.ts`). If the name or the
+ * question of a call differs from the journal's entry for that number, the code has changed, and the run stops before
+ * it has had any effect (`replay.ts`).
  *
  * The code receives its outcomes one at a time, in journal order, and reacts to each before it receives the next. Each
  * replay therefore makes the same calls under the same numbers, even with concurrent calls.
@@ -10,6 +11,7 @@
 
 import { whenSettled } from '../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { isSameStored } from '../../base/encoding/same-value.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -33,14 +35,21 @@ import {
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts } from './jobs.ts';
-import { type Entry, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, isNote, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
 import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
 import { type EarlyOutcome, Optimism } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
+import { Replay } from './replay.ts';
+import { type KeyScheme, StepKeys } from './step-keys.ts';
 import { inRun, Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, Pick<OwnJournalParts, 'sendEnd'> {
+export interface ExecutionParts
+  extends AttemptParts,
+    ChildrenParts,
+    RunParts,
+    KeyScheme,
+    Pick<OwnJournalParts, 'sendEnd'> {
   readonly code: (execution: Execution, input: Value) => unknown;
   readonly optimistic: boolean;
   /** The asynchronous context in which the code and the undos start. */
@@ -49,17 +58,20 @@ export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts, P
   readonly onEnded: () => void;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
-  readonly beforeEnd?: (() => void) | undefined;
+  readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
+  /** Replaces `defaultStallMs`. The time begins anew if the code `isExcused` at its end. */
+  readonly stall?: { readonly ms: number; isExcused(): boolean } | undefined;
 }
 
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
-const stallMs = 30_000;
+export const defaultStallMs = 30_000;
 
 const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
 
 export class Execution implements RunControl {
   readonly id: string;
   readonly calls = new OpenCalls();
+  readonly keys: StepKeys;
   readonly tenure: Tenure;
   /** The number of journal entries that the code has received. */
   delivered = 0;
@@ -72,11 +84,14 @@ export class Execution implements RunControl {
   readonly #attempts: Attempts;
   readonly #isolation: CrashIsolation;
   readonly #jobs: Jobs;
+  readonly #replay: Replay;
   /** Rings if the code does not make the call whose outcome is next in the journal. */
   readonly #stall: Alarm;
   #children: Children | undefined;
   /** Sleeps count from this time: `now`, or the later time at which the run got an owner again. */
   #resumedAt = 0;
+  /** The index of the last outcome that the code has received. */
+  #lastOutcome = 0;
   #isDelivering = false;
   /** When set, the code receives no more outcomes. */
   #isFrozen = false;
@@ -95,6 +110,9 @@ export class Execution implements RunControl {
     this.id = parts.id;
     this.#parts = parts;
     const { calls } = this;
+    const keys = new StepKeys(parts, (call, name) => calls.predecessorsOf(call, name));
+    const replay = new Replay(parts.onVerdict !== undefined);
+    [this.keys, this.#replay] = [keys, replay];
     const optimism = parts.optimistic
       ? new Optimism({
           calls,
@@ -125,8 +143,10 @@ export class Execution implements RunControl {
     });
     const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.store, journal)];
     const refuse = (why: StuckReason): void => this.#refuse(why);
-    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, calls, over, refuse });
-    this.#stall = new Alarm(parts.store.clock, () => this.#refuseNext());
+    this.#jobs = new Jobs(parts, { journal, attempts, isolation, optimism, calls, keys, replay, over, refuse });
+    this.#stall = new Alarm(parts.store.clock, () =>
+      parts.stall?.isExcused() ? void this.#deliver() : this.#refuseNext(),
+    );
     [this.#journal, this.#attempts, this.#isolation] = [journal, attempts, isolation];
   }
 
@@ -154,6 +174,11 @@ export class Execution implements RunControl {
 
   get isOver(): boolean {
     return this.tenure.over.aborted;
+  }
+
+  /** Whether the code has received every entry of the journal. */
+  get hasRetraced(): boolean {
+    return this.now > 0 && this.delivered === this.#journal.entries.length;
   }
 
   /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
@@ -185,15 +210,19 @@ export class Execution implements RunControl {
     const [journal, isolation, over] = [this.#journal, this.#isolation, this.tenure.over];
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
-    // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
-    this.#jobs.writeLeftovers();
-    await journal.written();
-    if (await this.#failIfPoison()) return;
-    await isolation.begin(over);
-    this.tenure.optimism?.begin(isolation.crashes.count > 0);
+    if (this.#parts.onVerdict === undefined) {
+      // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
+      this.#jobs.writeLeftovers();
+      await journal.written();
+      if (await this.#failIfPoison()) return;
+      await isolation.begin(over);
+      this.tenure.optimism?.begin(isolation.crashes.count > 0);
+    }
     const [first] = journal.entries;
     const input = first && (await journal.valueAt(0));
     if (first === undefined || over.aborted) return;
+    for (const [index, entry] of journal.entries.entries()) this.#replay.learn(entry, index);
+    if (this.#ending.aborted) this.#replay.finish();
     this.now = first.at;
     this.#resumedAt = this.calls.heardAt(0, first);
     void this.#parts.context.run(this.#run, this, input);
@@ -251,6 +280,7 @@ export class Execution implements RunControl {
     this.#attempts.halt(reason);
     this.calls.cancelTimers();
     this.tenure.optimism?.end();
+    this.#replay.finish();
   }
 
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
@@ -260,23 +290,38 @@ export class Execution implements RunControl {
     const written = this.calls.ahead.get(number);
     if (this.#isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
-    if (written !== undefined && written.name !== name) {
+    // A step that had only begun has nothing to undo, so it does not keep the others from being undone.
+    if (written !== undefined && written.name !== name && !(written.phase === 'begun' && this.#ending.aborted)) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
       return;
     }
     this.calls.add(call);
+    this.keys.count(name);
     if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
-    if (written?.isSettled) void this.#deliver();
-    else if (!this.#ending.aborted || call.isChild) call.begin(number);
+    if (written !== undefined) void this.#deliver();
+    else if (!this.#ending.aborted) this.#recordPatches(number, name, call);
+    if (written?.phase !== 'settled' && (!this.#ending.aborted || call.isChild)) call.begin(number);
+  }
+
+  patched(name: string): boolean {
+    this.assertOutsideOfSteps('patched');
+    // A step of the old path may have begun unrecorded, and the new path would give its position to another.
+    const mayMoveKeys = !this.#parts.hasNamedKeys && this.#replay.wasLostAfter(this.#lastOutcome);
+    return this.#replay.patched(name, this.calls.ahead.size > 0 || mayMoveKeys);
+  }
+
+  /** Stores the patches that the code has just taken, together with the first call of their new path. */
+  #recordPatches(number: number, name: string, { shown }: Call): void {
+    const notes = this.#replay.takeNotes();
+    if (notes === undefined) return;
+    for (const note of notes) void this.#replay.hold(() => this.write(note));
+    const noted = Promise.resolve(this.#jobs.note(number, name, { ...shown?.(number), agoMs: 0 }));
+    this.#replay.awaitNotes(noted.then(() => !this.#isFrozen || this.#ending.aborted));
   }
 
   /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
   assertOutsideOfSteps(name: string): void {
     if (this.currentStep !== undefined) throw calledInStep(this.id, name);
-  }
-
-  keyOf(number: number, name: string): string {
-    return this.#jobs.keyOf(number, name);
   }
 
   perform(number: number, step: Step): void {
@@ -300,7 +345,12 @@ export class Execution implements RunControl {
   /** Resolves when this entry and all earlier ones are in the journal. */
   write(entry: Written): Promise<void> {
     this.tenure.hasSentEnd ||= entry.kind === 'ended';
-    return this.#journal.write(entry);
+    return 'call' in entry ? this.#replay.hold(() => this.#journal.write(entry)) : this.#journal.write(entry);
+  }
+
+  /** Returns a promise like that of `write`, if entries wait to be written. */
+  written(): Promise<void> | undefined {
+    return this.#journal.written();
   }
 
   warn(error: QuorateError): void {
@@ -313,7 +363,8 @@ export class Execution implements RunControl {
     this.#isClosed = true;
     try {
       const end = await last();
-      this.#parts.beforeEnd?.();
+      const checking = this.#parts.beforeEnd?.(end);
+      if (checking !== undefined) await checking;
       // In a simulation, a loop that takes no time would keep the clock from ever moving.
       const { clock } = this.#parts.store;
       if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
@@ -353,19 +404,20 @@ export class Execution implements RunControl {
       if (next === undefined || over.aborted) break;
       // The last outcome may be what makes the code end its process, and undoing does not need it.
       this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.calls.ahead.size === 0;
-      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
+      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen) || this.#isQuestionToCheck(next);
       const found = isNeeded ? journal.valueAt(this.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
       for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
       if (over.aborted) break;
       journal.release(this.delivered);
       this.#deliverEntry(next, value, this.delivered++);
+      if (this.#replay.isRetracedBy(this.delivered) && !this.#isFrozen) this.#replay.finish();
       if (isOutcome(next) || isUndoing(next)) await settled();
     }
     this.#isDelivering = false;
     const isAtEnd = this.delivered === journal.entries.length;
     if (isAtEnd || over.aborted) this.#stall.cancel();
-    else this.#stall.setBy(store.clock.now() + stallMs);
+    else this.#stall.setBy(store.clock.now() + (this.#parts.stall?.ms ?? defaultStallMs));
     this.#onRest(isAtEnd);
   }
 
@@ -382,11 +434,16 @@ export class Execution implements RunControl {
     await settled();
   }
 
-  /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
+  /** Returns the next entry, unless it belongs to a call that the code has not made yet. */
   #next(): Entry | undefined {
     const entry = this.#journal.entries[this.delivered];
-    const mustWait = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.calls.made;
-    return mustWait ? undefined : entry;
+    if (entry === undefined || this.#isFrozen || (entry.call ?? -1) < this.calls.made) return entry;
+    return isNote(entry) && this.#ending.aborted ? entry : undefined;
+  }
+
+  #isQuestionToCheck({ kind, call = -1 }: Entry): boolean {
+    const isReplay = this.#replay.isOn || this.#ending.aborted;
+    return kind === 'waits' && isReplay && !this.#isFrozen && this.calls.questionOf(call) !== undefined;
   }
 
   #deliverEarly(): boolean {
@@ -404,7 +461,11 @@ export class Execution implements RunControl {
       this.#isFrozen = true;
       void this.#parts.context.run(this.#undo, this, entry, value);
     }
-    if (this.#isFrozen || !isOutcome(entry) || !this.calls.has(entry.call ?? -1)) return;
+    const { call = -1, name: was = '' } = entry;
+    if (this.#isQuestionToCheck(entry) && value && !isSameStored(value, this.calls.questionOf(call) as Uint8Array))
+      this.#refuse({ call: call + 1, was, is: was, asksOther: true });
+    if (this.#isFrozen || !isOutcome(entry) || !this.calls.has(call)) return;
+    this.#lastOutcome = index;
     this.now = entry.at;
     this.#resumedAt = this.calls.heardAt(index, entry);
     this.calls.settle(entry, value, index);
@@ -412,8 +473,12 @@ export class Execution implements RunControl {
 
   #onRest(isAtEnd: boolean): void {
     if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
-    if (this.#end === undefined || this.#isFrozen || this.isOver) return;
-    if (!isAtEnd) this.#refuseNext();
+    const { onVerdict } = this.#parts;
+    if (this.#isFrozen || this.isOver) return;
+    if (this.#end === undefined) {
+      if (isAtEnd && this.calls.size > 0 && !this.#isClosed) onVerdict?.({});
+    } else if (!isAtEnd) this.#refuseNext();
+    else if (onVerdict !== undefined) onVerdict({ end: this.#end });
     else if (!this.#ending.aborted) {
       void this.write(this.#end);
       this.#end = undefined;
@@ -458,11 +523,15 @@ export class Execution implements RunControl {
   }
 
   /** Marks the run as stuck until it is resumed. */
-  #refuse(why: StuckReason): void {
+  #refuse(found: StuckReason): void {
     if (this.#isFrozen) return;
     this.#isFrozen = true;
+    this.#replay.fail();
+    const patch = found.cause === undefined ? this.#replay.unknownPatch(found.call - 1) : undefined;
+    const why = patch === undefined ? found : { ...found, patch };
+    if (this.#parts.onVerdict !== undefined) this.#parts.onVerdict({ differs: why });
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    if (this.#ending.aborted) void this.#deliver();
+    else if (this.#ending.aborted) void this.#deliver();
     else {
       const holds = why.cause?.what === 'storage' && { holds: true as const };
       const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
@@ -478,6 +547,8 @@ export class Execution implements RunControl {
     this.#isolation.onEntry(entry);
     this.#jobs.onEntry(entry);
     this.tenure.optimism?.onEntry(entry);
+    // A run that is ending needs no more code to match.
+    if (isUndoing(entry) || kind === 'ended') this.#parts.onVerdict?.({});
     if (kind === 'pause') this.#attempts.hold();
     else if (kind === 'resume') this.#attempts.resume();
     else if (isUndoing(entry)) {

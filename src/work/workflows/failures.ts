@@ -37,6 +37,10 @@ export interface StuckReason {
   readonly was: string;
   /** The name of this call in the code. */
   readonly is?: string | undefined;
+  /** The call has the same name in the code, but asks another question. */
+  readonly asksOther?: true;
+  /** A patch that the run has taken, and that the code does not ask for. */
+  readonly patch?: string;
   /** The crash count of this call. It is read from stored journals, and never written. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
@@ -200,7 +204,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
 }
 
 export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
-  const { call, was, is, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
+  const { call, was, is, asksOther, patch, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
   if (cause !== undefined) {
     const { what, message } = { ...cause };
     const place = call === 0 ? 'its result' : `its step ${call}, '${was}',`;
@@ -216,10 +220,28 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     return new QuorateError('WORKFLOW_FAILED', text, { id, workflow, state, call, was, losses });
   }
   if (call === 0) {
-    const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back and resume the run, or cancel it.`;
+    const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back, and the run goes on. Or cancel it.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
   }
-  const now = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
-  const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. Define workflow '${workflow}' as it was, or the new code under another version, and resume the run.`;
-  return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, call, was, is });
+  const other = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
+  const now = asksOther ? 'the code asks another question there' : other;
+  const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. ${remedy({ was, is, asksOther, patch })} The run then goes on by itself.`;
+  const data = { id, workflow, call, was, is, ...(patch !== undefined && { patch }) };
+  return new QuorateError('DEFINITION_CONFLICT', text, data);
 }
+
+/** Returns the change of the code that lets a run go on. */
+function remedy({
+  was = '',
+  is,
+  asksOther,
+  patch,
+}: { [Name in keyof StuckReason]?: StuckReason[Name] | undefined }): string {
+  if (patch !== undefined) return `It has taken the patch '${patch}', which this code lacks. Deploy code that has it.`;
+  const guard = (name: string): string => `flow.patched(${quoted(name.replace(/^(approval|event|run) /, ''))})`;
+  if (asksOther) return `Keep the question that was shown, as in: ${guard(`${was} reworded`)} ? NEW : OLD.`;
+  if (is === undefined) return `Keep the step for open runs, as in: if (!${guard(`${was} removed`)}) OLD.`;
+  return `Keep the old steps for open runs, as in: if (${guard(is)}) { NEW } else { OLD }.`;
+}
+
+const quoted = (text: string): string => `'${JSON.stringify(text).slice(1, -1).replaceAll("'", "\\'")}'`;

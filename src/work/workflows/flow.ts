@@ -37,6 +37,7 @@ const stepArguments = v.object({
   undo: v.optional(functionOf()),
   ...signalArguments.entries,
 });
+const patchArguments = v.object({ name: givenName });
 const sleepArguments = v.object({ ms: timeFrom(0), ...signalArguments.entries });
 const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)), ...signalArguments.entries });
 const askArguments = v.object({ ...waitArguments.entries, granted: v.optional(v.boolean('must be true or false')) });
@@ -130,9 +131,11 @@ export function flowOver(
           hasPerformed = true;
           execution.perform(number, { name, run, options: { ...options, signal }, isChild: false, shown });
         },
+        shown: shown && (() => shown),
         undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
       })) as never;
     }),
+    patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
@@ -185,11 +188,15 @@ export function flowOver(
 const copyOfInput = (input: unknown): Value =>
   (decoded(encodeLarge('The input of a step', { input, agoMs: Number.MAX_VALUE })) as { input: Value }).input;
 
-function call(execution: Execution, name: string, terms: Pick<Call, 'begin' | 'undo' | 'isChild'>): Promise<Value> {
+function call(
+  execution: Execution,
+  name: string,
+  terms: Pick<Call, 'begin' | 'undo' | 'isChild' | 'shown'>,
+): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
-  const { begin, undo, isChild } = terms;
+  const { begin, undo, isChild, shown } = terms;
   const errorOf: Call['errorOf'] = (error) => stepFailed(execution.id, name, error);
-  execution.register(name, { begin, undo, isChild, resolve, reject, errorOf });
+  execution.register(name, { begin, undo, isChild, shown, resolve, reject, errorOf });
   return promise;
 }
 
@@ -206,16 +213,20 @@ function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined
 function child(execution: Execution, workflow: string, given: unknown, options: ChildOptions<Value>): Promise<Value> {
   const { id: chosenId, undo = false } = options;
   const name = `run ${workflow}`;
-  const idOf = (number: number): string => chosenId ?? execution.keyOf(number, name);
+  const idOf = (number: number): string => chosenId ?? execution.keys.of(number, name);
   const input = encodeInput('The input of a workflow', given); // The code may change it before the child starts.
+  const shownOf = (number: number) => ({
+    child: idOf(number),
+    ...(input.length <= maxShownBytes && { input: decoded(input) }),
+  });
   return call(execution, name, {
     isChild: true,
+    shown: shownOf,
     begin(number) {
       const id = idOf(number);
       const started = { id, isGenerated: chosenId === undefined, workflow, input, isUndoable: undo === true };
       const run = ({ signal }: StepContext): Promise<Value> => execution.children.run(started, signal);
-      const shown = { child: id, ...(input.length <= maxShownBytes && { input: decoded(input) }) };
-      execution.perform(number, { name, run, options: {}, isChild: true, shown });
+      execution.perform(number, { name, run, options: {}, isChild: true, shown: shownOf(number) });
     },
     undo: undo === false ? undefined : (number) => undoOfChild(execution, idOf(number), undo),
   });

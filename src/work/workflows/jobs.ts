@@ -19,6 +19,8 @@ import type { Entry, Written } from './journal/commands.ts';
 import type { OpenCalls } from './open-calls.ts';
 import type { Optimism, Outcome } from './optimism.ts';
 import type { OwnJournal } from './own-journal.ts';
+import type { Replay } from './replay.ts';
+import type { StepKeys } from './step-keys.ts';
 import type { OwnedRun } from './tenure.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
 import type { WideAbort } from './wide-abort.ts';
@@ -27,8 +29,6 @@ import type { WideAbort } from './wide-abort.ts';
 export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
 
 export interface RunParts extends OwnedRun {
-  /** A number that sets the keys of the steps apart, if an earlier run may have had this id. */
-  readonly mark: number | undefined;
   readonly slowSteps: SlowSteps;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
   readonly outcomesOf: (startedAt: number) => Outcomes;
@@ -38,6 +38,8 @@ interface JobsParts {
   readonly journal: OwnJournal;
   readonly attempts: Attempts;
   readonly calls: OpenCalls;
+  readonly keys: StepKeys;
+  readonly replay: Replay;
   readonly isolation: CrashIsolation;
   readonly optimism: Optimism | undefined;
   readonly over: WideAbort;
@@ -73,23 +75,16 @@ export class Jobs {
     for (const outcome of this.#outcomes.values()) void this.#parts.journal.write(outcome);
   }
 
-  /** Returns a key that no other work has: not a later run with this id, nor a step of changed code in this place. */
-  keyOf(call: number, name: string): string {
-    const { id, mark } = this.#run;
-    const predecessors = this.#parts.calls.predecessorsOf(call, name);
-    return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${predecessors === 0 ? '' : `~${predecessors}`}`;
-  }
-
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
   perform(call: number, step: Step, ending: WideAbort): void {
-    const { attempts, optimism, refuse } = this.#parts;
+    const { attempts, keys, replay, optimism, refuse } = this.#parts;
     const { name, isChild } = step;
-    const key = step.options.key ?? this.keyOf(call, name);
+    const key = step.options.key ?? keys.of(call, name);
     // Only the journal leads a later owner to a child or an undo.
     const isFirm = isChild || this.undos.has(call);
     const begin = () => this.#try(call, step, key, false, ending);
     const storing = isFirm ? optimism?.stored : undefined;
-    const trying = storing?.then((isStored) => (isStored ? begin() : Promise.reject(abandoned))) ?? begin();
+    const trying = after(replay.ready, () => after(storing, begin));
     const performing = trying.then(({ kind, value, tries, error, tookMs, note }) => {
       note?.(); // The note is written in this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
@@ -113,7 +108,7 @@ export class Jobs {
     let since: number | undefined;
     const elapsedMs = (): number => Math.round(clock.now() - (since ?? 0));
     const note = (): void => {
-      if (!unwanted.aborted) this.#note(call, name, { ...shown, agoMs: elapsedMs() });
+      if (!unwanted.aborted) void this.note(call, name, { ...shown, agoMs: elapsedMs() });
     };
     const onBegin: Job['onBegin'] = () => {
       if (since === undefined && !isUndo) slowSteps.watch(note);
@@ -134,13 +129,15 @@ export class Jobs {
   }
 
   noteSleep(call: number, ms: number): void {
-    if (ms >= noteAfterMs) this.#note(call, 'sleep', { agoMs: 0 });
+    if (ms >= noteAfterMs) void this.note(call, 'sleep', { agoMs: 0 });
   }
 
-  #note(call: number, name: string, shown: Shown): void {
-    const { journal, calls } = this.#parts;
-    if (calls.isShown(call, name)) return;
-    void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown) });
+  /** Records that a call has begun, unless the journal says so already. */
+  note(call: number, name: string, shown: Shown): Promise<void> | undefined {
+    const { journal, calls, replay } = this.#parts;
+    if (calls.isShown(call, name)) return undefined;
+    const value = encodeLarge('The input of a step', shown);
+    return replay.hold(() => journal.write({ kind: 'began', call, name, value }));
   }
 
   #endStep(outcome: Outcome, isFirm: boolean): void {
@@ -184,9 +181,9 @@ export class Jobs {
   }
 
   async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {
-    const { isolation, over } = this.#parts;
+    const { isolation, keys, over } = this.#parts;
     const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
-    const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
+    const key = `${undo.options.key ?? keys.of(call, name)}/undo`;
     const { kind, value, tookMs } =
       isolation.crashes.isPoison && !undo.isChild
         ? { kind: 'failed', value: encodeFailure(crashedTooOften(isolation.crashes.count)), tookMs: undefined }
@@ -194,6 +191,10 @@ export class Jobs {
     await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, tookMs });
   }
 }
+
+/** Begins work once a condition has resolved with true, and at once if there is none. */
+const after = <T>(condition: Promise<boolean> | undefined, begin: () => Promise<T>): Promise<T> =>
+  condition?.then((isMet) => (isMet ? begin() : Promise.reject(abandoned))) ?? begin();
 
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */
 const outcomeKeyOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>

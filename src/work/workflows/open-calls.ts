@@ -6,7 +6,7 @@
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import type { Failures, Undo } from './attempts.ts';
+import type { Failures, Step, Undo } from './attempts.ts';
 import { decoded, failureIn } from './failures.ts';
 import { type Entry, forEver } from './journal/commands.ts';
 
@@ -21,6 +21,10 @@ export interface Call {
   /** A child's call begins even in a run that is being undone, to find a child that an earlier owner has started. */
   readonly isChild?: boolean | undefined;
   readonly undo?: ((number: number) => Undo) | undefined;
+  /** The encoded question of an approval. */
+  readonly question?: Uint8Array | undefined;
+  /** Returns what the run's history shows of the call. */
+  readonly shown?: ((number: number) => Step['shown']) | undefined;
 }
 
 export const isOutcome = ({ kind }: Entry): boolean => kind === 'done' || kind === 'failed';
@@ -30,13 +34,13 @@ export class OpenCalls {
   made = 0;
   /** The steps that the code has begun since it last received an outcome. */
   freshSteps: string[] = [];
-  /** For each call that is in the journal and that the code has not made yet, its last entry. */
-  readonly ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
+  /** For each call that is in the journal and that the code has not made yet, how far it had come. */
+  readonly ahead = new Map<number, { readonly name: string; readonly phase: 'begun' | 'waits' | 'settled' }>();
   readonly #calls = new Map<number, Call>();
   readonly #timers = new Map<number, { readonly timer: Timer; readonly at: number }>();
   readonly #waits = new Map<number, number>();
   readonly #failures = new Map<number, Failures & { readonly name: string }>();
-  /** The names under which a call has begun. There are several if the code was changed meanwhile. */
+  /** The names under which a call has begun. A stored journal has several if its code was changed meanwhile. */
   readonly #names = new Map<number, string[]>();
   readonly #shown = new Map<number, string>();
   /** Maps each entry that was added while the run had no owner to the time at which the run got one. */
@@ -51,6 +55,10 @@ export class OpenCalls {
     return this.#calls.has(number);
   }
 
+  questionOf(number: number): Uint8Array | undefined {
+    return this.#calls.get(number)?.question;
+  }
+
   /** Whether no other call is open, in the code or in the journal. */
   isOnly(number: number): boolean {
     return this.size === 1 && this.has(number) && this.ahead.size === 0;
@@ -63,8 +71,9 @@ export class OpenCalls {
   }
 
   onEntry({ kind, at, call = -1, name = '', tries = 0, value }: Entry, index: number): void {
-    if (call >= this.made && (kind === 'done' || kind === 'failed' || kind === 'waits')) {
-      this.ahead.set(call, { name, isSettled: kind !== 'waits' });
+    if (call >= this.made && this.ahead.get(call)?.phase !== 'settled') {
+      const phase = kind === 'done' || kind === 'failed' ? 'settled' : kind === 'waits' ? kind : 'begun';
+      this.ahead.set(call, { name, phase });
     }
     if (kind === 'taken') {
       for (const earlier of this.#unheard ?? []) this.#heard.set(earlier, at);

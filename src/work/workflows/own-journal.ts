@@ -26,6 +26,7 @@ import type { WideAbort } from './wide-abort.ts';
 export interface OwnJournalParts {
   readonly store: Store;
   readonly id: string;
+  /** It is 0 for a reader that does not own the run. */
   readonly token: number;
   /** Aborts all pending reads and writes. */
   readonly over: WideAbort;
@@ -167,7 +168,7 @@ export class OwnJournal {
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
     const { store, id, token } = this.#parts;
-    const query = { kind, id, after, details: true, token };
+    const query = { kind, id, after, details: true, ...(token > 0 && { token }) };
     return parseReply(entriesSchema, accepted(await store.client.query(query, within)));
   }
 

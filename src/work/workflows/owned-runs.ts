@@ -10,14 +10,12 @@ import type { Execution } from './execution.ts';
 import { notOwner } from './failures.ts';
 import { asHost, claimedSchema, type Entry, nodeTopic, type OwnedPage, ownedSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import type { KeyScheme } from './step-keys.ts';
 
-export interface Assignment {
-  readonly id: string;
+export interface Assignment extends KeyScheme {
   readonly workflow: string;
   readonly version: number;
   readonly token: number;
-  /** A unique number for the keys of the steps, if an earlier run may have had this id. */
-  readonly mark: number | undefined;
   readonly subject?: string | undefined;
   /** The agent of a durable call, and the token with which this node must hold its record. */
   readonly agent?: { readonly id: string; readonly token: number } | undefined;
@@ -81,13 +79,16 @@ export class OwnedRuns {
   adopt({ id, workflow, agent, input, trace, subject }: Claimed, answer: Value): void {
     const claimed = parseReply(claimedSchema, answer);
     if (claimed === undefined) return;
-    const [version, token, previous, at, mark] = claimed;
+    const [version, token, previous, at, mark, hasNamedKeys = false] = claimed;
     const { self: node } = this.#store;
     if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
     if (previous <= this.#highest) this.#highest = token;
     this.#newer?.set(id, token);
     const started: Entry = { kind: 'started', at, node, name: trace, value: input };
-    this.begin({ id, workflow, version, token, mark, agent, subject }, [started, { kind: 'taken', at, node }]);
+    this.begin({ id, workflow, version, token, mark, hasNamedKeys, agent, subject }, [
+      started,
+      { kind: 'taken', at, node },
+    ]);
   }
 
   /** Looks for runs that this node has got without being told. */
@@ -159,14 +160,14 @@ export class OwnedRuns {
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = parseReply(ownedSchema, accepted(answer));
-      for (const [id, workflow, version, token, length, entries, mark, agent, subject] of page.runs) {
+      for (const [id, workflow, version, token, length, entries, mark, agent, subject, named] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
         if (known?.token === token) {
           doubted.delete(known);
           known.readUpTo(length);
         } else if (token > (this.#newer?.get(id) ?? 0))
-          this.begin({ id, workflow, version, token, mark, agent, subject }, entries);
+          this.begin({ id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject }, entries);
       }
       after = page.next;
     }

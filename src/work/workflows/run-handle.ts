@@ -119,8 +119,9 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
         await control('resume', options);
       } catch (error) {
         const hasFailed = isQuorateError(error, 'NOT_PERMITTED') && error.data['state'] === 'failed';
-        if (!hasFailed || !(await hasCrashed(parts, id, options))) throw error;
-        await rerun(parts, id, { ...options, id }, true);
+        if (hasFailed && (await hasCrashed(parts, id, options))) await rerun(parts, id, { ...options, id }, true);
+        // The code that mends a stuck run also resumes it, so the run may have ended before this call.
+        else if (!isQuorateError(error, 'NOT_PERMITTED') || !(await wasResumed(parts, id, options))) throw error;
       }
     },
     cancel: (options) => control('cancel', options),
@@ -152,6 +153,7 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
   const { store, reader, stopping } = parts;
   const { client, clock } = store;
   let unserved: { readonly since: number; reason?: string | undefined } | undefined;
+  let lacksPatchSince: number | undefined;
   const late = (): Error => {
     const advice = unserved?.reason ?? 'Raise timeoutMs, or check its status.';
     const text = `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. ${advice}`;
@@ -168,6 +170,11 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
     needsArchive: true,
     async read(within) {
       const { head, outcome } = await reader.find(id, { signal: within });
+      const lacksPatch = head.state === 'stuck' && Object(decoded(outcome)).patch !== undefined;
+      const now = clock.now();
+      lacksPatchSince = lacksPatch ? (lacksPatchSince ?? now) : undefined;
+      // During a deploy, a host that has the patch takes the run over.
+      if (lacksPatchSince !== undefined && now < lacksPatchSince + unservedMs) return undefined;
       if (head.endedAt !== undefined || head.state === 'stuck') {
         return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
       }
@@ -214,6 +221,16 @@ async function hasCrashed({ reader, store }: HandleParts, id: string, options: O
   const { outcome } = await reader.find(id, options);
   const data = outcome && thrownIn(await store.client.loadValue(outcome, options)).data;
   return data?.['reason'] === 'crashes' && data['id'] === id;
+}
+
+/** Returns whether a run has been stuck, and was resumed. */
+async function wasResumed({ store }: HandleParts, id: string, options: OrderingOptions): Promise<boolean> {
+  let isStuck = false;
+  for await (const { kind } of entriesOf(store.client, { kind: 'journal.outline', id }, messages, options)) {
+    if (isStuck && kind === 'resume') return true;
+    isStuck ||= kind === 'refused';
+  }
+  return false;
 }
 
 /** Returns the id of the new run. With `resumes`, it takes the place of the original. */

@@ -2,8 +2,8 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Store } from '../../protocols/store/store.ts';
-import { notOwner, type RunEnd } from './failures.ts';
-import { type Entry, type Head, isLargeValue } from './journal/commands.ts';
+import { notOwner, type RunEnd, type StuckReason } from './failures.ts';
+import { type Entry, type Head, isLargeValue, type Written } from './journal/commands.ts';
 import type { Optimism } from './optimism.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -22,10 +22,25 @@ export function untilStored(): Promise<void> | undefined {
   });
 }
 
+/** What a dry run has found. `end` is the entry with which the code would end the run, if it has got that far. */
+export interface Verdict {
+  readonly differs?: StuckReason | undefined;
+  readonly end?: Written | undefined;
+  /** The code needs an effect to go on, so only a real execution can tell whether it fits. */
+  readonly isUnknown?: true;
+}
+
+/** The fencing token of a dry run, and of its agent. Real tokens begin at 1. */
+export const dryToken = 0;
+
 /** A run that the validators have assigned to this node, with the token that fences its writes. */
 export interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
   readonly store: Store;
   readonly token: number;
+  /** Set for a dry run, which only replays the journal: it begins no step, and writes nothing (`dry-run.ts`). */
+  readonly onVerdict?: ((verdict: Verdict) => void) | undefined;
+  /** A dry run throws here when its code is about to send a message outside of a step. */
+  readonly onSend?: (() => void) | undefined;
 }
 
 export class Tenure {

@@ -84,6 +84,7 @@ class Wait {
     this.#execution = execution;
     this.#onLost = onLost;
     execution.register(label, {
+      question: terms.question,
       begin: (call) => {
         this.#begun = this.#begin(call, terms, unread).then(() => call);
       },

@@ -118,6 +118,7 @@ export class WorkerRegistration {
     const { epoch, nameOf, self } = this.#parts.store;
     const served = this.#parts.served();
     this.#offered = served.map(({ slots }) => slots.spare);
+    const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
     return {
       kind: 'journal.attend',
       session: [epoch, subjectsTurn + this.#turn],
@@ -127,6 +128,7 @@ export class WorkerRegistration {
       ),
       name: nameOf(self).slice(0, maxNodeName),
       spare: this.#offered,
+      ...(named.length > 0 && { namedKeys: named }),
     };
   }
 

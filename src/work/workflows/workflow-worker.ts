@@ -10,14 +10,18 @@ import type { Value } from '../../base/value.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { Child } from './children.ts';
 import { type Definition, Definitions } from './definitions.ts';
+import type { Audit } from './dry-run.ts';
 import { Execution, type ExecutionParts } from './execution.ts';
 import type { RunEnd } from './failures.ts';
 import { flowOver } from './flow.ts';
 import { SlowSteps } from './jobs.ts';
+import type { Written } from './journal/commands.ts';
 import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
+import { Rescue } from './rescue.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import { leaseMs, WorkerRegistration } from './worker-registration.ts';
+import { WorkflowReplayer } from './workflow-replayer.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
 export interface WorkerParts {
@@ -33,7 +37,12 @@ export interface WorkerParts {
 
 /** What differs between the runs of workflows and those of durable methods. */
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic'> &
-  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'beforeEnd' | 'sendEnd'>;
+  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd'> & {
+    /** Called when the code has returned or continues as new. If it throws, the run fails. */
+    readonly beforeEnd?: () => void;
+    /** Returns what a durable call would commit. */
+    readonly changes?: () => Value;
+  };
 
 /** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
 const drainMs = 5_000;
@@ -41,6 +50,12 @@ const leaveMs = 1_000;
 
 export class WorkflowWorker {
   readonly store: Store;
+  readonly replayer: WorkflowReplayer;
+  /** Set in tests that replay each finished run. */
+  audit: Audit | undefined;
+  /** The definitions are only collected for dry runs, so this node takes no runs. */
+  isCollecting = false;
+  readonly #rescue: Rescue;
   readonly #parts: WorkerParts;
   readonly #definitions: Definitions;
   readonly #registration: WorkerRegistration;
@@ -77,12 +92,15 @@ export class WorkflowWorker {
     };
     const watcher = { now: () => store.clock.now(), onFirstWaiter };
     this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
+    this.replayer = new WorkflowReplayer(store, this.#definitions);
+    this.#rescue = new Rescue(store, this.replayer);
     this.#registration = new WorkerRegistration({
       store,
       stopping,
-      served: () => (this.#isLeaving ? [] : this.#definitions.all),
+      served: () => (this.#isLeaving || this.isCollecting ? [] : this.#definitions.all),
       onBegin: () => {
         this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
+        this.#rescue.look();
       },
       onEnd: () => {
         this.#owned?.stop();
@@ -95,6 +113,8 @@ export class WorkflowWorker {
   define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
     const [definition, replaced] = this.#definitions.add(name, code, options);
     this.#announced = this.#registration.announce();
+    // A run that is resumed earlier would go to another node.
+    if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
     for (const former of replaced) void this.#retire(former);
     let retired: Promise<void> | undefined;
     const dispose = async (): Promise<void> => {
@@ -141,6 +161,7 @@ export class WorkflowWorker {
   async stop(): Promise<void> {
     const { store, stopping } = this.#parts;
     this.#isLeaving = true;
+    this.#rescue.stop();
     if (this.#registration.hasBegun) {
       void this.#registration.announce({ timeoutMs: leaveMs });
       await this.#drain();
@@ -211,12 +232,17 @@ export class WorkflowWorker {
   }
 
   executionOf(
-    { id, workflow, version, token, mark, subject }: Assignment,
+    { id, workflow, version, token, mark, hasNamedKeys, subject, agent }: Assignment,
     owned: OwnedRuns,
     hosting: Hosting,
   ): Execution {
     const { store, startChild } = this.#parts;
-    const { code, slots, optimistic, context, agreedNow, onEntry, beforeEnd, sendEnd } = hosting;
+    const { code, slots, optimistic, context, agreedNow, onEntry, sendEnd } = hosting;
+    const beforeEnd = (end: Written): Promise<void> | undefined => {
+      hosting.beforeEnd?.();
+      const run = this.audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true };
+      return run && this.audit?.(execution, run, { end, changes: hosting.changes?.() });
+    };
     const execution: Execution = new Execution({
       store,
       id,
@@ -227,6 +253,7 @@ export class WorkflowWorker {
       leaseMs,
       context,
       mark,
+      hasNamedKeys,
       turns: this.#turns,
       slowSteps: this.#slowSteps,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),

@@ -72,7 +72,7 @@ export interface Workflows {
 
 export interface WorkflowOptions {
   /**
-   * The version of the code. Increase it when you change the steps. An integer of at least 1; default 1.
+   * The version of the code, for changes that are too large for `flow.patched`. An integer of at least 1; default 1.
    *
    * A new run uses the latest version of the node that starts it. If that node does not define the workflow, the run
    * uses the latest version of most nodes. A run continues only on nodes that define its version, so set `since`, or
@@ -101,7 +101,7 @@ export interface WorkflowOptions {
    * again, and may have other results. Waits, children, steps with `undo` and the end stay safe. Default `false`.
    *
    * @remarks
-   * A step's `key` names its position, so after a crash it may be reused for different work. `pause` and `cancel` may
+   * A step's `key` says nothing of its input, so after a crash it may be reused for different work. `pause` and `cancel` may
    * take effect up to 32 steps late.
    *
    * All earlier results are stored before a question shows, a wait ends, a child or a step with `undo` begins, or the
@@ -111,6 +111,12 @@ export interface WorkflowOptions {
    * another call is open. So do the first 33 steps after a crash, and all steps until every validator supports this.
    */
   readonly optimistic?: boolean;
+  /**
+   * Makes a step's `key` from its name instead of its position, as in the calls of agents. A step that a crash has
+   * interrupted then keeps its key under code that adds or removes other steps. Open runs keep the keys that they have.
+   * Default `false`. Every node must run 0.3.0 or later.
+   */
+  readonly namedKeys?: boolean;
   /**
    * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
    * and their runs then go on with the new code, or on another node. The new code must make the same calls as far as
@@ -284,7 +290,8 @@ export interface WorkflowStatus {
   readonly version: number | undefined;
   /**
    * - `waiting`: no live node defines this workflow in this version. The call of a durable method waits for its turn.
-   * - `stuck`: the code does not match the journal, or there is no room for a result. Fix that, and call `resume`.
+   * - `stuck`: the code does not match the journal, and the run goes on by itself once a node has code that does. Or
+   *   there is no room for a result: free some, and call `resume`.
    * - `running`: a node executes the run, or it waits for a time, a signal, a person or a child, even a stuck one.
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */

@@ -96,11 +96,13 @@ it('a key stays for the same work, and never comes again for other work', async 
     await scene.deploy(codeOf(name, 5_000));
     await scene.pass(2_000);
   }
+  expect([(await run.status()).state, keys.length]).toEqual(['stuck', 2]);
+  await scene.deploy(codeOf('charge', 5_000));
   await scene.resultOf(run);
   await run.delete();
   await scene.resultOf(await scene.client.start('work', 1, { id: 'nightly' }));
-  expect(keys.slice(0, 2)).toEqual(['nightly/0', 'nightly/0']);
-  expect([keys.length, new Set(keys).size]).toEqual([8, 7]);
+  expect(keys.slice(0, 3)).toEqual(['nightly/0', 'nightly/0', 'nightly/0']);
+  expect([keys.length, new Set(keys).size]).toEqual([8, 6]);
 });
 
 it('a parent waits for a stuck child, and both end after a rollback', async () => {
@@ -112,12 +114,12 @@ it('a parent waits for a stuck child, and both end after a rollback', async () =
     ship: (flow: Flow) => flow.step(name, () => 1).then(() => flow.event('picked')),
   });
   const [order, parcel] = [await scene.client.start('order'), scene.client.get('parcel')];
-  for (const name of ['pack', 'box', 'pack']) {
+  for (const name of ['pack', 'box']) {
     await scene.deploy(codeOf(name));
     await scene.pass(5_000);
   }
   expect([(await order.status()).state, (await parcel.status()).state]).toEqual(['running', 'stuck']);
-  await parcel.resume();
+  await scene.deploy(codeOf('pack'));
   await parcel.signal('picked', 'shipped');
   expect([await scene.resultOf(order), undo.mock.calls]).toEqual(['shipped', []]);
 });

@@ -50,6 +50,8 @@ export interface Features {
   readonly realOwners: boolean;
   /** A stream that was opened with a token waits out its grace time after its work has failed. */
   readonly streamFallbacks: boolean;
+  /** A rerun takes over the patches and the questions of its original, and a run that gets stuck has an event. */
+  readonly patches: boolean;
 }
 
 const inFormat6: Features = {
@@ -66,6 +68,7 @@ const inFormat6: Features = {
   saveEvents: false,
   realOwners: false,
   streamFallbacks: false,
+  patches: false,
 };
 const inFormat7: Features = {
   ...inFormat6,
@@ -81,7 +84,7 @@ const inFormat7: Features = {
   failedAlarms: true,
   saveEvents: true,
 };
-const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true };
+const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true, patches: true };
 
 export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
 
@@ -99,6 +102,8 @@ export function isKnownIn(format: number, request: Request): boolean {
   const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (kind === 'documents.exempt' || kind === 'states.keep' || 'resumes' in request) return format >= 8;
+  if (kind === 'journal.open' || kind === 'states.peek') return format >= 8;
+  if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'tasks.add') return !('epoch' in request);

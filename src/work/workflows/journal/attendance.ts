@@ -7,13 +7,13 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import type { JournalCommand, Serves } from './commands.ts';
+import type { JournalCommand } from './commands.ts';
 import { levelOfWorker } from './large-runs.ts';
 import { assign, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Run } from './run.ts';
 import { offerSlots } from './sharing.ts';
-import { free, owned } from './tables.ts';
+import { free, owned, type Served } from './tables.ts';
 import { asWorker, type Worker } from './workers.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
@@ -43,11 +43,15 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   change.runs.save();
   const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
   worker.name = command.name;
-  workers.serve(node, command.serves);
+  workers.serve(node, servedIn(command));
   if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeFree(change, node);
   return done(time);
+}
+
+function servedIn({ serves, namedKeys }: JournalCommand & { kind: 'journal.attend' }): readonly Served[] {
+  return serves.map((one, index) => (namedKeys?.includes(index) ? [one[0], one[1], one[2], one[3], true] : one));
 }
 
 export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
@@ -99,7 +103,7 @@ function takeFree(change: Change, node: NodeId): void {
   if (found.size === maxRunsAtOnce) context.schedule(timer('takes', node, time), asWorker(node));
 }
 
-function* freeFor(rows: RowReader, serves: Serves, highest: number): Generator<number, void> {
+function* freeFor(rows: RowReader, serves: readonly Served[], highest: number): Generator<number, void> {
   for (const [workflow, since, latest] of serves) {
     if (since > latest || rows.first(free, [workflow]) === undefined) continue;
     for (let level = 0; level <= highest; level++) {

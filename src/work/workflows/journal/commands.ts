@@ -104,6 +104,12 @@ const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone'
 export const isNote = ({ kind }: { readonly kind: string }): boolean =>
   kind === 'began' || kind === 'retrying' || kind === 'idle';
 
+export const patchPrefix = 'patch ';
+
+/** Returns whether an entry records that the run has taken the new path of a patch (`replay.ts`). */
+export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
+  kind === 'began' && call === undefined && name?.startsWith(patchPrefix) === true;
+
 /** Returns whether an entry is stored even if the storage is full. */
 export const alwaysFits = (entry: Written): boolean =>
   lastKinds.has(entry.kind) || (isNote(entry) && entry.value === undefined);
@@ -143,6 +149,8 @@ export const journalCommands = v.variant('kind', [
     claim: flag,
     /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
     agent: v.optional(v.strictTuple([name, whole(1), whole(1)])),
+    /** For a durable method: the keys of its steps come from their names. */
+    namedKeys: flag,
   }),
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({
@@ -166,6 +174,8 @@ export const journalCommands = v.variant('kind', [
     name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
     /** For each item of `serves`, the number of slots that the node has to spare. */
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
+    /** The indexes of the items of `serves` whose new runs get keys from the names of their steps. */
+    namedKeys: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
   }),
   /** This node has `queued` runs that wait for one of its `slots`. The answer says who takes how many. */
   v.strictObject({
@@ -182,6 +192,8 @@ export const journalCommands = v.variant('kind', [
     what: v.picklist(controls),
     name: v.optional(name),
     value,
+    /** With `resume`: the sender has code that fits the run, so a workflow's run goes to it. */
+    takes: flag,
   }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
@@ -228,6 +240,12 @@ export const journalQueries = v.variant('kind', [
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
     details: flag,
+  }),
+  /** The open runs, for dry runs. */
+  v.strictObject({
+    kind: v.literal('journal.open'),
+    only: v.optional(v.picklist(['stuck', 'parked'])),
+    after: v.optional(whole()),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   v.strictObject({ kind: v.literal('journal.agent'), id: name }),
@@ -353,6 +371,22 @@ export const sharesSchema = v.array(v.strictTuple([node, integer]));
 /** [oldest version, latest version] of the definitions on live nodes. */
 export const versionsSchema = v.array(v.strictTuple([integer, integer]));
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
+export const openRunsSchema = v.object({
+  runs: v.array(
+    v.object({
+      id: v.string(),
+      workflow: v.string(),
+      version: integer,
+      subject: v.optional(v.string()),
+      agent: v.optional(v.string()),
+      /** How many of its calls have ended. */
+      settled: integer,
+      /** It has had an owner. */
+      hasBegun: v.boolean(),
+    }),
+  ),
+  next: v.optional(integer),
+});
 export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
@@ -361,7 +395,10 @@ const heldAgent = v.pipe(
   v.transform(([id, token]) => ({ id, token })),
 );
 export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject]. */
+  /**
+   * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
+   * whether keys are named].
+   */
   runs: v.array(
     v.tuple([
       v.string(),
@@ -373,13 +410,19 @@ export const ownedSchema = v.strictObject({
       v.optional(integer),
       v.optional(heldAgent),
       v.optional(v.string()),
+      flag,
     ]),
   ),
   next: v.optional(integer),
 });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
-/** [version, token, the node's token before it, agreed time, mark], if the sender of a `claim` has got the run. */
-export const claimedSchema = v.optional(v.strictTuple([integer, integer, integer, v.number(), v.optional(integer)]));
+/**
+ * [version, token, the node's token before it, agreed time, mark, whether keys are named], if the sender of a `claim` has
+ * got the run.
+ */
+export const claimedSchema = v.optional(
+  v.strictTuple([integer, integer, integer, v.number(), v.optional(integer), flag]),
+);
 /** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 
@@ -387,5 +430,7 @@ export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 export const asHost = (node: string): string => `${node}/agents`;
 /** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
+/** The topic that reports when any run gets stuck. */
+export const stuckTopic = 'journal/stuck';
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */
 export const runTopic = (id: string): string => `journal/run/${id}`;

@@ -6,9 +6,10 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { runTopic } from './commands.ts';
+import { isPatchNote, runTopic } from './commands.ts';
 import { add, entryAt } from './entries.ts';
 import { assign, tellOwner } from './owners.ts';
+import { isApproval } from './questions.ts';
 import { expire } from './retention.ts';
 import { mayReopen, payerOf, type Run } from './run.ts';
 import { children, mailRows, part, runRows } from './tables.ts';
@@ -69,6 +70,9 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     const { kind, call = 0 } = entry;
     const isOutcome = kind === 'done' || kind === 'failed';
     run.hasDiverged ||= isOutcome ? call >= run.reused : kind === 'failing' || kind === 'cancel';
+    // A replay needs the patches to reach the outcomes, and the questions to know what an answer was for.
+    const isQuestion = kind === 'waits' && call < run.reused && isApproval(entry.name ?? '');
+    if (change.context.features.patches && (isQuestion || isPatchNote(entry))) add(rows, run, { ...entry, at: time });
     // A later call may have caused a failure: a wait has lost a race, or the undoing has cancelled a child.
     if (!isOutcome || call >= run.reused || (kind === 'failed' && run.hasDiverged)) continue;
     // If the entry kept its former time, the sleeps and timeouts that follow would be over at once.

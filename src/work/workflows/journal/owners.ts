@@ -39,7 +39,8 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   const chosen = marking ?? workers.choose(run, hints);
   if (chosen === undefined) return;
   const { context, time } = change;
-  const { worker, version, keepMs } = chosen;
+  const { worker, version, keepMs, hasNamedKeys } = chosen;
+  if (run.token === 0) run.hasNamedKeys = hasNamedKeys;
   worker.load += 1;
   run.owner = worker.node;
   run.holder = undefined;

@@ -15,6 +15,7 @@ import {
   type WholeEntry,
 } from './commands.ts';
 import { entryAt, isResult, isShort } from './entries.ts';
+import { pageOfOpenRuns } from './open-runs.ts';
 import { firstOpenOf, isDropped } from './owners.ts';
 import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
@@ -49,6 +50,7 @@ const maxQuestionBytes = 40 * 1024;
 export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
+  if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
@@ -232,6 +234,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     if (isMarked) listed.splice(5, 1, listed[5], number);
     if (run.agent !== undefined) listed.push([run.agent, run.hold]);
     if (run.subject !== undefined) listed.splice(5, 3, listed[5], listed[6], listed[7], run.subject);
+    if (run.hasNamedKeys) listed.splice(5, 4, listed[5], listed[6], listed[7], listed[8], true);
     runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }

@@ -37,6 +37,7 @@ import {
   journalCommands,
   journalQueries,
   runTopic,
+  stuckTopic,
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
@@ -191,7 +192,7 @@ function performOnRun(change: Change, node: NodeId, command: Command<'append' | 
   if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
   return what === 'signal' || what === 'approve'
     ? signal(change, node, run, command)
-    : applyControl(change, node, run, what);
+    : applyControl(change, node, run, what, command.takes);
 }
 
 function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
@@ -237,6 +238,7 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind:
   release(change, run);
   if (holds) run.holder = node;
   if (goesOn) assign(change, run);
+  else if (change.context.features.patches) change.context.emit(stuckTopic, true);
 }
 
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value }: Command<'tell'>): Answer {
@@ -273,7 +275,13 @@ function timeOut(change: Change, run: Run): void {
   context.emit(runTopic(run.id), true);
 }
 
-function applyControl(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' | 'resume'): Answer {
+function applyControl(
+  change: Change,
+  node: NodeId,
+  run: Run,
+  what: 'cancel' | 'pause' | 'resume',
+  takes?: true,
+): Answer {
   const { rows, time } = change;
   const { undoing, isPaused, refusal } = run;
   const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };
@@ -288,7 +296,7 @@ function applyControl(change: Change, node: NodeId, run: Run, what: 'cancel' | '
     return done();
   }
   add(rows, run, { kind: what, at: time, node });
-  if (run.owner === undefined) assign(change, run);
+  if (run.owner === undefined) assign(change, run, takes && { to: node });
   return announce(change, run);
 }
 

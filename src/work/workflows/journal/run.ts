@@ -101,6 +101,8 @@ export interface Run {
   forAgent: string | undefined;
   /** The user for whom the run works. */
   subject: string | undefined;
+  /** The keys of the run's steps come from their names. It is fixed before the run has its first owner. */
+  hasNamedKeys: boolean;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -156,6 +158,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   parkedUntil: undefined,
   forAgent: undefined,
   subject: undefined,
+  hasNamedKeys: false,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -169,7 +172,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
-  run.subject,
+  run.subject, run.hasNamedKeys,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -196,6 +199,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
+  hasNamedKeys: at[51] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -79,14 +79,22 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
-  return done([run.version, run.token, previous, time, run.isMarked ? run.number : undefined]);
+  return claimed(run, previous, time);
+}
+
+function claimed(
+  { version, token, isMarked, number, hasNamedKeys }: Run,
+  previous: number | undefined,
+  at: number,
+): Answer {
+  return done([version, token, previous, at, isMarked ? number : undefined, ...(hasNamedKeys ? [true] : [])]);
 }
 
 /** Queues the call of a durable method. Only the holder of the agent's record can, so none outlives a deletion. */
 export function startCall(
   change: Change,
   node: NodeId,
-  { id, workflow, input, trace, subject }: JournalCommand & { kind: 'journal.start' },
+  { id, workflow, input, trace, subject, namedKeys }: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
   const { rows, time } = change;
@@ -100,20 +108,27 @@ export function startCall(
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
-  giveTo(run, { agent, version, forAgent: undefined, subject });
+  giveTo(run, { agent, version, forAgent: undefined, subject, hasNamedKeys: namedKeys === true });
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   advance(change, agent, run);
-  return run.owner === node ? done([version, run.token, run.token, time, run.number]) : done();
+  return run.owner === node ? claimed(run, run.token, time) : done();
 }
 
 /** Gives a run its subject and agent. The keys of a durable call have its number, so its id need not be remembered. */
 function giveTo(
   run: Run,
-  { agent, version, forAgent, subject }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent'>,
+  {
+    agent,
+    version,
+    forAgent,
+    subject,
+    hasNamedKeys,
+  }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent' | 'hasNamedKeys'>,
 ): void {
   run.forAgent = forAgent;
   run.subject = subject;
   if (agent === undefined) return;
+  run.hasNamedKeys = hasNamedKeys;
   Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }
 

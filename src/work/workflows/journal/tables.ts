@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { table } from '../../../protocols/store/declare.ts';
-import type { EntryKind, Serves } from './commands.ts';
+import type { EntryKind } from './commands.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
 export const part = {
@@ -103,8 +103,15 @@ export const spent = table<[id: string]>('journal.spent');
 // Nodes that execute runs.
 
 export const workers = table<[node: string], readonly Value[]>('journal.worker');
-export const served = table<[node: string], Serves>('journal.serves');
-export type Offer = readonly [since: number, latest: number, keepMs: number | undefined];
+export type Offer = readonly [since: number, latest: number, keepMs: number | undefined, hasNamedKeys?: true];
+export type Served = readonly [
+  workflow: string,
+  since: number,
+  latest: number,
+  keepMs?: number | undefined,
+  hasNamedKeys?: true,
+];
+export const served = table<[node: string], readonly Served[]>('journal.serves');
 /** An index of `served`. */
 export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');
 /** The slots that nodes have to spare, until they are promised to a node with too many runs. */

@@ -2,10 +2,9 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts';
-import type { Serves } from './commands.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
-import { type Offer, offers, served, spare, workers } from './tables.ts';
+import { type Offer, offers, type Served, served, spare, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -45,6 +44,7 @@ export interface Choice {
   readonly worker: Worker;
   readonly version: number;
   readonly keepMs: number | undefined;
+  readonly hasNamedKeys: boolean;
 }
 
 export interface PlacementHints {
@@ -85,12 +85,12 @@ export class Workers {
     this.#rows.delete(workers, [node]);
   }
 
-  servedBy(node: NodeId): Serves {
+  servedBy(node: NodeId): readonly Served[] {
     return this.#rows.get(served, [node]) ?? [];
   }
 
   /** Replaces what a node serves. */
-  serve(node: NodeId, serves: Serves): void {
+  serve(node: NodeId, serves: readonly Served[]): void {
     const rows = this.#rows;
     const before = this.servedBy(node);
     this.#candidates.clear();
@@ -100,7 +100,9 @@ export class Workers {
       rows.delete(spare, [workflow, node, since]);
     }
     for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
-      const offered = same.map(([, since, latest, keepMs]): Offer => [since, latest, keepMs]);
+      const offered = same.map(
+        ([, since, latest, keepMs, named]): Offer => (named ? [since, latest, keepMs, named] : [since, latest, keepMs]),
+      );
       rows.put(offers, [workflow, node], offered, { node, name: workflow });
     }
     if (serves.length === 0) rows.delete(served, [node]);
@@ -119,8 +121,8 @@ export class Workers {
       const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
       const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
-      const [, , keepMs] = offer;
-      best = { worker, version, keepMs };
+      const [, , keepMs, hasNamedKeys = false] = offer;
+      best = { worker, version, keepMs, hasNamedKeys };
       least = rank;
     }
     return best;

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import type { Value } from '../../../../src/base/value.ts';
 import * as former from '../../../../src/migrate/format-5/journal/commands.ts';
+import { stuckTopic } from '../../../../src/work/workflows/journal/commands.ts';
 import { costly, runs } from '../../../simulation/seeds.ts';
 import { FormerMachine, Journals, nodes } from './journals.ts';
 import { opening, resolved, scripts } from './scripts.ts';
@@ -43,7 +44,10 @@ it('gives the same answers and events as format 5, and leaves nothing behind', (
       const say = (client: number, command: Value, afterMs: number): void => {
         const [expected, ...others] = [model, fresh, converted].map((journals) => ({
           answer: journals.say(client, command, afterMs),
-          events: journals.machine.takeEvents(),
+          // No client of format 5 follows the stuck runs.
+          events: journals.machine
+            .takeEvents()
+            .flatMap(({ topic, payload }) => (topic === stuckTopic ? [] : [{ topic, payload }])),
         }));
         for (const other of others) expect(other).toEqual(expected);
       };

@@ -1,0 +1,70 @@
+/** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
+
+import type { StateReader, Store } from '../../protocols/store/store.ts';
+import { dryStallMs, openRuns, type Replayer, readingStore } from '../../work/workflows/dry-run.ts';
+import { AgentRecords } from '../states/agent-records.ts';
+import type { AgentReplayer } from './agent-replayer.ts';
+import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
+
+export interface CheckParts {
+  readonly store: Store;
+  readonly agents: AgentReplayer;
+  readonly workflows: Replayer;
+}
+
+/** A dry run that waits for its code costs nothing, so many are under way at once. Their number bounds the memory. */
+const maxAtOnce = 256;
+/**
+ * The problems that the report of `checkDeploy` lists. Its `onProblem` gets all.
+ * @limit Workflows
+ */
+const maxListedProblems = 1_000;
+
+export async function check(
+  { store, agents, workflows }: CheckParts,
+  reader: StateReader,
+  options: DeployCheckOptions & { readonly only?: 'parked' },
+): Promise<DeployReport> {
+  const { only, openOnly, onProblem, onProgress } = options;
+  const failed = new AbortController();
+  const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
+  const reading = readingStore(store, reader);
+  const counts = { runs: 0, states: 0, broken: 0 };
+  const problems: DeployProblem[] = [];
+  const skipped = new Map<string, number>();
+
+  function count(sort: 'runs' | 'states', { id, name }: Omit<DeployProblem, 'message'>, message: string | undefined) {
+    counts[sort] += 1;
+    if (message !== undefined) {
+      counts.broken += 1;
+      if (problems.length < maxListedProblems) problems.push({ id, name, message });
+      onProblem?.({ id, name, message });
+    }
+    onProgress?.({ ...counts });
+  }
+
+  async function forEach<T>(all: AsyncGenerator<T, void>, act: (one: T) => Promise<void>): Promise<void> {
+    const work = async (): Promise<void> => {
+      for await (const one of all) {
+        signal.throwIfAborted();
+        await act(one);
+      }
+    };
+    await Promise.all(Array.from({ length: maxAtOnce }, () => work().catch((error: unknown) => failed.abort(error))));
+    signal.throwIfAborted();
+  }
+
+  await forEach(openRuns(reading.client, only), async (run) => {
+    const { id, workflow: name } = run;
+    const code = [agents, workflows].find((one) => one.defines(run) && !one.isForwarded(run));
+    const replayed = await code?.replay(run, { reader, signal, stallMs: dryStallMs });
+    if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
+    else count('runs', { id, name }, replayed.problem);
+  });
+  for (const name of openOnly ? [] : agents.kinds.keys()) {
+    await forEach(new AgentRecords(reading).list(name, { prefix: `${name}/` }), async ({ id }) =>
+      count('states', { id, name }, await agents.problemOfState(id, reader)),
+    );
+  }
+  return { ...counts, problems, skipped: Object.fromEntries(skipped) };
+}

@@ -1,0 +1,36 @@
+/** The options and the result of `checkDeploy`. */
+
+export interface DeployProblem {
+  /** The id of the run, or that of the agent whose state cannot be opened. */
+  readonly id: string;
+  /** The workflow, `KIND.ACTION`, or the kind. */
+  readonly name: string;
+  /** What would break, and the change of the code that it needs. */
+  readonly message: string;
+}
+
+export interface DeployProgress {
+  /** How many open calls and runs were replayed. */
+  readonly runs: number;
+  /** How many stored states of agents were opened and migrated. */
+  readonly states: number;
+  /** How many of both would break. */
+  readonly broken: number;
+}
+
+export interface DeployReport extends DeployProgress {
+  /** The first 1,000 of those that would break. */
+  readonly problems: readonly DeployProblem[];
+  /** The open runs that were not checked, counted by name: the code lacks them, or calls an agent outside of a step. */
+  readonly skipped: Readonly<Record<string, number>>;
+}
+
+export interface DeployCheckOptions {
+  /** Leaves out the states of agents without an open call, for a mesh with millions of them. Default false. */
+  readonly openOnly?: boolean | undefined;
+  /** Called for each problem, as it is found. */
+  readonly onProblem?: ((problem: DeployProblem) => void) | undefined;
+  /** Called after each run and each state. */
+  readonly onProgress?: ((progress: DeployProgress) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}

@@ -1,0 +1,104 @@
+/** `quorate check` tries new code against the open calls and runs of a mesh, before that code is deployed. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { QuorateError } from '../../base/errors.ts';
+import type { DeployControl } from '../../base/forwarding.ts';
+import type { ControlClient } from '../../control/client.ts';
+import { argument, flag, option, text, words } from '../../control/field.ts';
+import { toJson } from '../../control/json.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
+import { plural } from '../../control/text.ts';
+import type { Mesh } from '../../index.ts';
+import type { DeployCheckOptions, DeployedCode, DeployProgress, DeployReport } from '../../testing.ts';
+import { type CommandContext, command } from '../command.ts';
+import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
+import { exitCodes } from '../exit-codes.ts';
+import { asFile } from '../input.ts';
+import type { Loaded } from '../load.ts';
+
+const progressMs = 1_000;
+
+export const check = command({
+  name: 'check',
+  summary: 'replay the open calls and runs against new code, before a deploy',
+  help: '\nIt runs no step and writes nothing. It exits with 1 if anything would break.',
+  input: {
+    modules: argument(
+      '<module...>',
+      'the new code: it exports definitions of agents, or a default function that takes a mesh',
+      words,
+    ),
+    backup: option('--backup <file>', "check a file from 'quorate backup' instead of the running mesh", text),
+    openOnly: option('--open-only', 'leave out the states of agents without an open call', flag),
+    encryptionKeyFile,
+  },
+  async run({ modules, backup, openOnly, encryptionKeyFile: keyFile }, context) {
+    const { terminal, json, interrupted } = context;
+    const { checkDeploy } = await import('../../testing.ts');
+    const loaded = await Promise.all(modules.map(codeIn));
+    const code = [...new Set(loaded.flatMap((module) => module.code))];
+    const options = { openOnly, signal: interrupted, ...printing(context) };
+    const machines = loaded.flatMap((module) => module.machines);
+    const report = await (backup === undefined
+      ? withNode(context.node, (node) => checkDeploy(node, code, options))
+      : asFile(backup, context, (file) => checkDeploy({ backup: file, machines, ...keyIn(keyFile) }, code, options)));
+    const { runs, states, broken, skipped } = report;
+    terminal.out(`${json ? toJson({ runs, states, broken, skipped }) : summaryOf(report)}\n`);
+    return broken === 0 ? exitCodes.ok : exitCodes.failure;
+  },
+});
+
+async function codeIn(path: string): Promise<{ code: DeployedCode[]; machines: NonNullable<Loaded['machines']> }> {
+  const file = resolve(path);
+  if (!existsSync(file)) throw new QuorateError('INVALID_ARGUMENT', `There is no file ${file}.`, { path });
+  const module = (await import(pathToFileURL(file).href)) as Loaded;
+  const definitions = Object.values(module).filter((one) => Symbol.for('quorate.agent') in Object(one));
+  const code = typeof module.default === 'function' ? [...definitions, module.default] : definitions;
+  if (code.length > 0 || module.machines !== undefined) return { code, machines: module.machines ?? [] };
+  throw new QuorateError(
+    'INVALID_ARGUMENT',
+    `${path} exports nothing to check. It needs: export const account = defineAgent(…), or: export default (mesh) => { mesh.workflows.define(…) }`,
+    { path },
+  );
+}
+
+async function withNode<T>(name: string | undefined, use: (node: Mesh) => Promise<T>): Promise<T> {
+  const { client } = await chooseNode(name);
+  try {
+    return await use(stateOf(client) as unknown as Mesh);
+  } finally {
+    client.close();
+  }
+}
+
+const stateOf = (client: ControlClient): Pick<DeployControl, 'query' | 'load'> => ({
+  query: async (request) => (await client.request('storage read', { request })) as Uint8Array,
+  load: async (request) => (await client.request('storage read', { request, isValue: true })) as Uint8Array,
+});
+
+/** Prints each problem as it is found, so that none needs to be kept. */
+function printing({ terminal, json }: CommandContext): DeployCheckOptions {
+  let shownAt = performance.now();
+  return {
+    onProblem: (problem) => terminal.out(`${json ? toJson({ ...problem }) : `✗ ${problem.message}`}\n`),
+    onProgress(progress) {
+      if (performance.now() < shownAt + progressMs) return;
+      shownAt = performance.now();
+      terminal.err(`${counted(progress)} so far …\n`);
+    },
+  };
+}
+
+const counted = ({ runs, states }: DeployProgress): string =>
+  `Checked ${plural(runs, 'open run')} and ${plural(states, 'stored state')}`;
+
+function summaryOf(report: DeployReport): string {
+  const { broken, skipped } = report;
+  const others = Object.entries(skipped).map(([name, count]) => `${name} (${count})`);
+  const lines =
+    others.length === 0
+      ? []
+      : [`! Not checked: ${others.join(', ')}. This code lacks them, or calls agents outside of steps.`];
+  return [...lines, `${counted(report)}: ${broken === 0 ? 'all fit this code' : `${broken} would break`}.`].join('\n');
+}

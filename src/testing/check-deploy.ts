@@ -1,0 +1,96 @@
+/** `checkDeploy`: tries new code against the open runs of a mesh, before that code is deployed. */
+
+import * as v from 'valibot';
+import type { AgentDefinition } from '../agents/agents.ts';
+import { isAgentDefinition } from '../agents/definition/hosting.ts';
+import type { Deploys } from '../agents/deploys/deploys.ts';
+import type { DeployCheckOptions, DeployReport } from '../agents/deploys/report.ts';
+import { checkCall, custom, functionOf, invalid } from '../base/checks/arguments.ts';
+import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
+import { type DeployControl, deploysOf } from '../base/forwarding.ts';
+import { machinesArgument, type RecoverOptions } from '../node/backup/recover.ts';
+import { createMesh, type Mesh } from '../node/mesh.ts';
+import type { Answer } from '../protocols/store/declare.ts';
+import { maxQueryBytes } from '../protocols/store/machine/limits.ts';
+import { otherVersion, type StateReader } from '../protocols/store/store.ts';
+import { encryptionKeyArgument } from '../storage/encryption/keys.ts';
+
+/** A definition of an agent, or a function that defines workflows and kinds on the mesh that it is given. */
+export type DeployedCode = AgentDefinition<unknown, unknown> | ((mesh: Mesh) => unknown);
+
+/** The file of `quorate backup`, with the options that `recoverDataDir` would need. */
+export interface BackupToCheck extends RecoverOptions {
+  readonly backup: string;
+}
+
+type RemoteState = Pick<DeployControl, 'query' | 'load'>;
+
+const isCode = (given: unknown): boolean => typeof given === 'function' || isAgentDefinition(given);
+const checkArguments = v.object({
+  code: custom<DeployedCode[]>((given) =>
+    (given as unknown[]).length > 0 && (given as unknown[]).every(isCode)
+      ? undefined
+      : 'must be definitions of defineAgent, or functions that take a mesh and define workflows and kinds on it',
+  ),
+  openOnly: v.optional(v.boolean('must be true or false')),
+  onProblem: v.optional(functionOf()),
+  onProgress: v.optional(functionOf()),
+  signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
+});
+const backupArguments = v.object({
+  backup: v.string('must be a path'),
+  machines: machinesArgument,
+  encryptionKey: encryptionKeyArgument,
+});
+
+/**
+ * Replays the open calls and runs of a mesh or a backup against new code, and migrates the states of its agents. It runs
+ * no step and writes nothing. The report names each that would break, and the patch that it needs.
+ *
+ * Rejects with `NO_QUORUM` if the mesh cannot be read, and with `WRONG_VERSION` until all its validators run 0.3.0.
+ *
+ * @remarks
+ * A function in `code` gets an empty mesh of its own, which runs nothing that is defined on it. Each open call gets its
+ * agent's `local` or factory, so those do run, as does the code between steps.
+ *
+ * A call that the old code continues after the check can still come to a changed line. So keep the old path behind
+ * `flow.patched` even if the check passes without.
+ *
+ * @example
+ * const { problems } = await checkDeploy(mesh, [account, defineWorkflows]);
+ * assert.deepEqual(problems, []);
+ */
+export async function checkDeploy(
+  of: Mesh | BackupToCheck,
+  code: DeployedCode | readonly DeployedCode[],
+  options: DeployCheckOptions = {},
+): Promise<DeployReport> {
+  const all = checkCall('checkDeploy', checkArguments, options, { code: [code].flat() }).code;
+  const run = async (reader: StateReader): Promise<DeployReport> => {
+    await using own = await createMesh();
+    const deploys = deploysOf(own) as Deploys;
+    deploys.collect();
+    for (const one of all) await (typeof one === 'function' ? one(own) : own.agents.host(one));
+    if (!deploys.hasCode)
+      throw invalid('Nothing can be checked', { code: 'defines no workflow and no kind with idleMs' });
+    return await deploys.check(reader, options);
+  };
+  if ('backup' in Object(of)) {
+    const { backup, ...recovery } = checkCall('the backup', backupArguments, of as BackupToCheck);
+    const { withBackedUpState } = await import('../node/backup/backed-up-state.ts');
+    return withBackedUpState(backup, recovery as RecoverOptions, run);
+  }
+  // The command line passes the node of another process in place of a mesh.
+  if ('query' in Object(of)) return run(readerOver(of as unknown as RemoteState));
+  if (!('agents' in Object(of))) throw invalid('Nothing can be checked', { of: 'must be a mesh, or { backup: FILE }' });
+  return run(readerOver(deploysOf(of as Mesh)));
+}
+
+const readerOver = (state: RemoteState): StateReader => ({
+  async query(query) {
+    const decoded = decodePayload(await state.query(encodePayload(query, maxQueryBytes)));
+    if (!decoded.ok) throw otherVersion();
+    return decoded.value as unknown as Answer;
+  },
+  load: (stored) => state.load(stored),
+});

@@ -1,0 +1,34 @@
+/** Lists the open runs with what a dry run needs to know of each. */
+
+import type { Value } from '../../../base/value.ts';
+import type { RowReader } from '../../../protocols/store/declare.ts';
+import type { JournalQuery } from './commands.ts';
+import { isDropped } from './owners.ts';
+import { type Run, readRun } from './run.ts';
+import { halted, open } from './tables.ts';
+
+const maxPageBytes = 64 * 1024;
+const maxPageRows = 1_000;
+
+/** Returns one page, newest first. Runs that are being undone need no code that fits, and are left out. */
+export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'journal.open' }): Value {
+  const { only, after = Number.MAX_SAFE_INTEGER } = query;
+  const numbers =
+    only === 'stuck'
+      ? rows.range(halted, ['stuck'], { after: ['stuck', after], reverse: true }).map(([[, number]]) => number)
+      : rows.range(open, [], { after: [after], reverse: true }).map(([[number]]) => number);
+  const runs: Value[] = [];
+  let [room, rowsLeft] = [maxPageBytes, maxPageRows];
+  for (const number of numbers) {
+    const run = readRun(rows, number) as Run;
+    const { id, workflow, version, subject, agent, settled, token, isPaused, parkedUntil } = run;
+    const isWanted = only === 'parked' ? parkedUntil !== undefined : only === undefined || !isPaused;
+    if (isWanted && run.undoing === undefined && !isDropped(rows, run)) {
+      runs.push({ id, workflow, version, subject, agent, settled, hasBegun: token > 0 });
+      room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? ''));
+    }
+    rowsLeft -= 3;
+    if (room <= 0 || rowsLeft <= 0) return { runs, next: number };
+  }
+  return { runs, next: undefined };
+}

@@ -1,0 +1,95 @@
+/** `quorate check` and `checkDeploy` before a deploy, and `doctor` after it. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { backupDataDir, type ControlServer, serveControl } from '../../src/admin.ts';
+import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { createMesh, defineAgent, type Mesh, type WorkflowRun } from '../../src/index.ts';
+import { checkDeploy } from '../../src/testing.ts';
+import { accountOf, effects, orderOf } from './deploys/shop.ts';
+import { run } from './ran.ts';
+import { type RuntimeFolder, runtimeFolder } from './runtime-folder.ts';
+
+let mesh: Mesh;
+let server: ControlServer;
+let runtime: RuntimeFolder;
+let folder: string;
+let refund: WorkflowRun<unknown>;
+const module = (name: string): string => join(import.meta.dirname, `deploys/${name}.ts`);
+
+beforeAll(async () => {
+  runtime = runtimeFolder('quorate-check-');
+  folder = await mkdtemp(join(tmpdir(), 'quorate-check-test-'));
+  const options = { dataDir: join(folder, 'node'), discover: false, coordination: { validators: ['self' as const] } };
+  mesh = await createMesh({ mode: 'cluster', ...options });
+  server = await serveControl(mesh);
+  const ada = mesh.agents.host(accountOf('never')).get('ada');
+  await ada.topUp(5);
+  refund = await ada.refund.start('a', { subject: 'ada' });
+  await ada.topUp.start(1);
+  const order = await orderOf('reserve')(mesh).start(undefined, { id: 'order-1' });
+  for await (const { waitsFor } of order.watch()) if (waitsFor.length > 0) break;
+  for await (const { node, waitsFor } of refund.watch()) if (waitsFor.length > 0 && node === undefined) break;
+  await backupDataDir(options.dataDir, join(folder, 'backup'));
+});
+afterAll(async () => {
+  await server.stop();
+  await mesh.stop();
+  runtime.remove();
+  await rm(folder, { recursive: true, force: true });
+});
+
+it.each(['mesh', 'backup'])('names what would break in a %s with its patch, and changes nothing', async (source) => {
+  const flags = source === 'backup' ? ['--backup', join(folder, 'backup')] : [];
+  const before = [[...effects], await refund.history()];
+  const careless = await run('check', module('careless'), ...flags);
+  expect(careless.out).toContain(`Run '${refund.id}' cannot continue: its step 1 was 'receipt'`);
+  expect(careless.out).toContain("if (flow.patched('screen'))");
+  expect(careless.out).toContain("Run 'order-1' cannot continue: its step 1 was 'reserve'");
+  expect([careless.code, careless.out]).toEqual([exitCodes.failure, expect.stringContaining(': 2 would break.')]);
+  expect(await run('check', module('patched'), ...flags)).toMatchObject({
+    code: exitCodes.ok,
+    out: '! Not checked: order (1). This code lacks them, or calls agents outside of steps.\nChecked 2 open runs and 1 stored state: all fit this code.\n',
+  });
+  expect([effects, await refund.history()]).toEqual(before);
+});
+
+it('names a state that cannot be migrated, a removed action and a version that is given up', async () => {
+  const actions = { topUp: () => undefined };
+  const migrate = () => {
+    throw new Error('no plan');
+  };
+  const messages = async (code: Parameters<typeof checkDeploy>[1]) =>
+    (await checkDeploy(mesh, code)).problems.map(({ message }) => message);
+  expect(await messages(defineAgent({ name: 'account', actions, stateVersion: 2, migrate }))).toEqual(
+    Array(3).fill("Agent 'account/ada' cannot wake: no plan"),
+  );
+  expect(await messages(defineAgent({ name: 'account', actions }))).toEqual([
+    expect.stringContaining("no durable method 'refund'"),
+  ]);
+  expect(await messages((own) => own.workflows.define('order', () => 1, { version: 2 }))).toEqual([
+    expect.stringContaining('Define it with since: 1'),
+  ]);
+});
+
+it('lets no code call an agent outside of a step', async () => {
+  const ada = mesh.agents.get(accountOf('never'), 'bob');
+  const report = await checkDeploy(mesh, (own) => own.workflows.define('order', () => ada.topUp(1)));
+  expect([report.skipped, await mesh.agents.inspect(ada.id)]).toMatchObject([{ order: 1 }, undefined]);
+});
+
+it('refuses code that defines nothing', async () => {
+  expect(await run('check', module('shop'))).toMatchObject({ code: exitCodes.usage, err: /exports nothing/ });
+  await expect(checkDeploy(mesh, [])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(checkDeploy(mesh, () => undefined)).rejects.toThrow('defines no workflow');
+});
+
+it('doctor names a sleeping call that the deployed code cannot continue', async () => {
+  const doctor = async () => (await run('doctor')).out;
+  expect(await doctor()).not.toContain('cannot continue');
+  mesh.agents.host(accountOf('always'), { replace: true });
+  expect(await doctor()).toContain(`Run '${refund.id}' cannot continue`);
+  mesh.agents.host(accountOf('patched'), { replace: true });
+  expect(await doctor()).not.toContain('cannot continue');
+});

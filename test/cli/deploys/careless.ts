@@ -1,0 +1,4 @@
+import { accountOf, orderOf } from './shop.ts';
+
+export const account = accountOf('always');
+export default orderOf('hold');

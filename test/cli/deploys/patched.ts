@@ -1,0 +1,3 @@
+import { accountOf } from './shop.ts';
+
+export const account = accountOf('patched');
