@@ -237,7 +237,7 @@ export class MeshAgents implements Agents {
   async #bringHere(id: AgentId): Promise<void> {
     const { self } = this.#parts.entries;
     const { node } = await this.#sleep.wake(id, { node: self }, {});
-    if (node !== self) await this.#sleep.move(id, self, {});
+    if (node !== self) await this.move(id, { to: self });
   }
 
   #rulesOf(id: AgentId): KindRules | undefined {

@@ -83,7 +83,8 @@ export async function checkDeploy(
   // The command line passes the node of another process in place of a mesh.
   if ('query' in Object(of)) return run(readerOver(of as unknown as RemoteState));
   if (!('agents' in Object(of))) throw invalid('Nothing can be checked', { of: 'must be a mesh, or { backup: FILE }' });
-  return run(readerOver(deploysOf(of as Mesh)));
+  const live = deploysOf(of as Mesh) as Deploys;
+  return run({ ...readerOver(live), clock: live.clock });
 }
 
 const readerOver = (state: RemoteState): StateReader => ({

@@ -6,6 +6,7 @@ import { decodePayload, encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { DeployControl, ParkedCalls } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
@@ -65,6 +66,10 @@ export class Deploys implements DeployControl {
 
   get #reader(): CommandClient {
     return this.#code.store.client;
+  }
+
+  get clock(): Clock {
+    return this.#code.store.clock;
   }
 
   get hasCode(): boolean {

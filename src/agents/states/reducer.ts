@@ -280,7 +280,9 @@ function admit(
   if (mode === 'orphan' && !isOrphan) return refused('NOT_FOUND', { id });
   if (existing.some((save) => save.kind === kind)) return undefined;
   if (existing[0] !== undefined) return refused('ALREADY_REGISTERED', { id, kind: existing[0].kind });
-  if (mode !== 'create') return refused('NOT_FOUND', { id });
+  // An agent that only a supervisor has run has no record, and may still have a call that can go on.
+  const isNeeded = mode === 'orphan' && context.features.dueRecords && isDue(context.rows, id);
+  if (mode !== 'create' && !isNeeded) return refused('NOT_FOUND', { id });
   // A deletion becomes the empty state of the new agent, so that late saves of the deleted one stay out.
   const [deletion] = inRank(before.filter((save) => save.kind === kind));
   const stay = before.filter((save) => save !== deletion && save.kind === kind);

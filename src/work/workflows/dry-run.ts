@@ -63,6 +63,7 @@ export type ReadingStore = Store & { readonly client: ReadingClient };
 
 export const readingStore = (store: Store, reader: StateReader): ReadingStore => ({
   ...store,
+  clock: reader.clock ?? store.clock,
   client: new ReadingClient(reader, store),
   telemetry: undefined,
   onThrown: undefined,

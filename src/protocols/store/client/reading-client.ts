@@ -2,6 +2,7 @@
 
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
 import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
@@ -14,6 +15,8 @@ import type { Ordering, Sent } from './ordering.ts';
 
 /** The part of a `CommandClient` that reads. */
 export interface StateReader {
+  /** The clock of the mesh that is read, if it is in this process. That of a simulated mesh runs ahead of any other. */
+  readonly clock?: Clock | undefined;
   query(query: Sent): Promise<Answer>;
   load(stored: Uint8Array): Promise<Uint8Array>;
 }

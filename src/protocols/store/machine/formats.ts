@@ -52,6 +52,8 @@ export interface Features {
   readonly streamFallbacks: boolean;
   /** A rerun takes over the patches and the questions of its original, and a run that gets stuck has an event. */
   readonly patches: boolean;
+  /** An agent with a durable call that can go on wakes even if it has no record yet. */
+  readonly dueRecords: boolean;
 }
 
 const inFormat6: Features = {
@@ -69,6 +71,7 @@ const inFormat6: Features = {
   realOwners: false,
   streamFallbacks: false,
   patches: false,
+  dueRecords: false,
 };
 const inFormat7: Features = {
   ...inFormat6,
@@ -84,7 +87,7 @@ const inFormat7: Features = {
   failedAlarms: true,
   saveEvents: true,
 };
-const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true, patches: true };
+const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true, patches: true, dueRecords: true };
 
 export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
 
