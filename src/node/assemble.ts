@@ -9,6 +9,7 @@ import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
+import { mayBeOfKind, onDeploy } from '../agents/supervision/deploys.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
 import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
@@ -269,7 +270,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
-  const scheduleDriver = fireSchedules(of('coordination'), coordination, messaging);
+  const scheduleDriver = fireSchedules(of('coordination'), coordination, messaging, stores.entries);
   const stuckWork = watchStuckWork(of('coordination'), {
     store: runStore,
     entries: stores.entries,
@@ -354,10 +355,12 @@ function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
   { store, coordination, onRoleChange }: PlatformCoordination,
   messaging: LocalMessaging,
+  entries: SharedEntries,
 ): ScheduleDriver {
   const status = () => coordination.status();
   const driver = new ScheduleDriver({ store, coordination, messaging, status, logger: options.logger });
   lifecycle.add('schedules', () => driver.stop());
+  onDeploy(entries, (kind) => driver.onDeploy((agent) => mayBeOfKind(entries, agent, kind)));
   onRoleChange?.(() => driver.update());
   driver.update();
   return driver;

@@ -54,6 +54,9 @@ export type AlarmStatus = ScheduleTiming & {
  * logged. A call fails for good with a `NonRetryableError`, or when the run of a durable method fails. From its fifth
  * attempt on, a recurring alarm's call also fails if the next tick comes before the next attempt.
  *
+ * A deploy ends the long pauses: when a host defines the kind or leaves, the calls that have failed six times or more
+ * begin again at their first attempt, up to 320 a second for each validator.
+ *
  * Such a call stays in health until a later one succeeds, you retry its task or rerun its run, that expires, or the
  * alarm is deleted. Each call is a task in the queue `quorate/alarms`, and each validator makes up to 4,096 at a time.
  * `quorate schedules list --prefix quorate/alarms/KIND/` lists the alarms of a kind. Without that prefix, and on the

@@ -19,6 +19,7 @@ import { isExpected, parseReply, type Store } from '../../protocols/store/store.
 import { failureIn } from '../workflows/failures.ts';
 import { alarmsPrefix } from './alarm-names.ts';
 import { accepted, alarmsQueue, callBackoffMs, failedAnswer, foundSchedule } from './commands.ts';
+import { type Deploy, hasten } from './hasten.ts';
 import { followCall, senderOfAlarm } from './ringing.ts';
 import type { FailingCalls } from './schedules.ts';
 import { tickOf } from './tick-id.ts';
@@ -49,7 +50,17 @@ const quickAttempts = 5;
 /** How often a node that makes calls checks whether any are left, and how soon it repeats a check that failed. */
 const checkMs = 60_000;
 const againMs = 2_000;
+/** More deploys than this count as one of all agents. */
+const maxDeploys = 100;
 const endedStates: ReadonlySet<string> = new Set(['done', 'failed', 'cancelled']);
+
+/** The agent of a call in progress, and a deploy that came after the call began. */
+interface Called {
+  readonly agent: string;
+  missed?: Deploy;
+}
+
+const ofAnyAgent: Deploy = () => true;
 
 export class AgentCaller {
   /** As of the last check. Only for alarms. */
@@ -61,13 +72,16 @@ export class AgentCaller {
   readonly #calls = new Map<string, AbortController>();
   /** Those of them that have failed before. */
   readonly #retried = new Set<string>();
+  readonly #called = new Set<Called>();
+  /** The deploys whose calls have yet to be hastened. A new validator may have missed any. */
+  #deploys = [ofAnyAgent];
   #workers = 0;
   /** Calls must not belong to the trace of whoever happened to wake the worker. */
   readonly #context = new OwnContext();
   #working: AbortController | undefined;
   /** Counts the news of calls, so that an older check does not stop the worker. */
   #news = 0;
-  #isStopped = false;
+  readonly #stopping = new AbortController();
 
   constructor(parts: CallerParts, queue: string) {
     this.#parts = parts;
@@ -77,7 +91,7 @@ export class AgentCaller {
 
   /** Works on the queue, until a check finds nothing open. */
   wake(): void {
-    if (this.#isStopped) return;
+    if (this.#stopping.signal.aborted) return;
     this.#news += 1;
     this.#checkIn(checkMs);
     if (this.#working === undefined) void this.#context.run(this.#work, this);
@@ -85,18 +99,30 @@ export class AgentCaller {
 
   /** Begins or ends the work, as the queue requires. Never rejects. */
   async check(): Promise<void> {
-    const news = this.#news;
+    const [news, known] = [this.#news, this.#deploys.length];
     try {
       const counts = await this.#counts();
-      if (this.#queue === alarmsQueue) this.failing = await this.#failing(counts[taskStates.indexOf('waiting')] ?? 0);
+      const waiting = counts[taskStates.indexOf('waiting')] ?? 0;
+      if (this.#queue === alarmsQueue) this.failing = await this.#failing(waiting);
       if (taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0)) this.wake();
       else if (news === this.#news) this.#rest();
       if (this.failing !== undefined) this.#checkIn(checkMs);
+      const deploys = this.#deploys.splice(0, known);
+      if (waiting > 0 && deploys.length > 0) await this.#hasten((agent) => deploys.some((one) => one(agent)));
     } catch (error) {
-      if (this.#isStopped) return;
+      if (this.#stopping.signal.aborted) return;
       if (!isExpected(error)) this.#parts.store.onError(error, 'looking for scheduled calls');
       this.#checkIn(againMs);
     }
+  }
+
+  /** Has the failing calls of the agents in this deploy made again soon, however long their pauses have grown. */
+  onDeploy(deploy: Deploy): void {
+    // Without a worker, there is no open call.
+    if (this.#working === undefined) return;
+    for (const call of this.#called) if (deploy(call.agent)) call.missed = deploy;
+    this.#deploys = this.#deploys.length < maxDeploys ? [...this.#deploys, deploy] : [ofAnyAgent];
+    this.#checkIn(againMs);
   }
 
   /** Gives up a call now. Its lease would tell only after seconds, in which the call could wake a deleted agent. */
@@ -106,13 +132,13 @@ export class AgentCaller {
 
   /** Takes no more calls. Those in progress go on like other tasks. */
   stop(): void {
-    this.#isStopped = true;
+    this.#stopping.abort();
     this.#alarm.cancel();
     this.#rest();
   }
 
   #checkIn(ms: number): void {
-    if (!this.#isStopped) this.#alarm.setBy(this.#parts.store.clock.now() + ms);
+    if (!this.#stopping.signal.aborted) this.#alarm.setBy(this.#parts.store.clock.now() + ms);
   }
 
   #rest(): void {
@@ -147,6 +173,18 @@ export class AgentCaller {
     return undefined;
   }
 
+  /** What cannot be done now is left to the next check. */
+  async #hasten(deploy: Deploy): Promise<void> {
+    const { store, coordination } = this.#parts;
+    const queue = this.#queue;
+    let isDone = false;
+    try {
+      isDone = await hasten(store, { queue, tasks: coordination.tasks(queue) }, deploy, this.#stopping.signal);
+    } finally {
+      if (!isDone) this.#deploys = [ofAnyAgent];
+    }
+  }
+
   async #work(): Promise<void> {
     const { coordination, store } = this.#parts;
     const concurrency = this.#working === undefined ? firstWorkers : this.#workers;
@@ -171,6 +209,8 @@ export class AgentCaller {
     const signal = AbortSignal.any([task.signal, withdrawn.signal]);
     this.#calls.set(task.key, withdrawn);
     if (task.failures > 0) this.#retried.add(task.key);
+    const called: Called = { agent };
+    this.#called.add(called);
     const isBusy = this.#calls.size >= this.#workers && this.#workers < maxWorkers;
     if (isBusy && this.#working !== undefined) void this.#context.run(this.#work, this);
     try {
@@ -185,12 +225,15 @@ export class AgentCaller {
         reply === runIdOf(agent, method?.replace(/\.start$/, '') ?? '', senderOfAlarm(task.key));
       if (isRun) await followCall(this.#parts.store.client, task.key, reply);
     } catch (error) {
+      // The former code may have caused this failure.
+      if (called.missed !== undefined) this.onDeploy(called.missed);
       if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method, lastThrow }, error);
       else if (isQuorateError(error, 'HANDLER_FAILED')) await task.fail(error, { retry: false });
       else throw error;
     } finally {
       if (this.#calls.get(task.key) === withdrawn) this.#calls.delete(task.key);
       this.#retried.delete(task.key);
+      this.#called.delete(called);
       if (isAlarm && task.failures > 0) this.#checkIn(againMs);
     }
     return undefined;

@@ -27,6 +27,7 @@ import {
   dueTopic,
   maxProblemLength,
 } from './commands.ts';
+import type { Deploy } from './hasten.ts';
 import type { FailingCalls } from './schedules.ts';
 
 export interface DriverParts extends CallerParts {
@@ -73,6 +74,11 @@ export class ScheduleDriver {
       }),
     ];
     this.#callers = { caller, alarmCaller, unsubscribe };
+  }
+
+  onDeploy(deploy: Deploy): void {
+    this.#callers?.caller.onDeploy(deploy);
+    this.#callers?.alarmCaller.onDeploy(deploy);
   }
 
   stop(): void {

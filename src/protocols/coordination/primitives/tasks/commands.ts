@@ -238,6 +238,8 @@ export const taskCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.limit'), queue, group: v.optional(name), limits }),
   v.strictObject({ kind: v.literal('tasks.cancel'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.retry'), queue, key }),
+  /** Ends the pause of a task after a failure, and counts its attempts anew. Answered with false for any other task. */
+  v.strictObject({ kind: v.literal('tasks.hasten'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.delete'), queue, key }),
   /** Deletes some of the tasks in this state, oldest first. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('tasks.deleteEnded'), queue, state: v.picklist(endedStates) }),

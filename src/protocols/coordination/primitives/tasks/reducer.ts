@@ -24,7 +24,7 @@ import { assignAll } from './scheduler.ts';
 import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
 import type { Task } from './task.ts';
-import { applyAsHolder, manage } from './task-commands.ts';
+import { applyAsHolder, hasten, manage } from './task-commands.ts';
 import { requeue } from './transitions.ts';
 
 /** A result of up to this many bytes is never refused. Nor is a reference: its value was admitted before the upload. */
@@ -133,6 +133,8 @@ function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
     case 'tasks.cancel':
     case 'tasks.retry':
       return manage(store, command, node);
+    case 'tasks.hasten':
+      return hasten(store, command);
     case 'tasks.pause':
       return pause(store, command, node);
     case 'tasks.limit':

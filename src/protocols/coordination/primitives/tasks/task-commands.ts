@@ -108,6 +108,13 @@ function giveBack(store: TaskStore, task: Task, command: CommandOf<'giveBack'>, 
 }
 
 /** Answers, cancels or retries a task. Any node may do that. */
+export function hasten(store: TaskStore, { queue, key }: CommandOf<'hasten'>): Answer {
+  const task = store.find(queue, key);
+  if (task?.state !== 'waiting' || task.failures === 0) return done(false);
+  requeue(store, task, { failures: 0, notBefore: 0 });
+  return done(true);
+}
+
 export function manage(store: TaskStore, command: CommandOf<'answer' | 'cancel' | 'retry'>, node: NodeId): Answer {
   const task = store.find(command.queue, command.key);
   if (task === undefined || task.state === 'cancelled' || task.state === 'done') return done(false);

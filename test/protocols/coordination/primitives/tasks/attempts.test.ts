@@ -227,3 +227,15 @@ describe('an attempt', () => {
     expect(await queue.get('a')).toMatchObject({ state: 'ready', failures: 0 });
   });
 });
+
+it('hastening ends only the pause after a failure', async () => {
+  const { store, queue, take } = mesh();
+  const hasten = (key: string) => store.client.submit({ kind: 'tasks.hasten', queue: 'q', key });
+  await queue.add({ key: 'failing', input: 1, backoffMs: 3_600_000 });
+  await queue.add({ key: 'delayed', input: 1, delayMs: 3_600_000 });
+  await (await take()).fail(new Error('broken'));
+  expect([await hasten('delayed'), await hasten('failing')]).toMatchObject([{ value: false }, { value: true }]);
+  expect(await take()).toMatchObject({ key: 'failing', failures: 0 });
+  expect([await hasten('failing'), await hasten('unknown')]).toMatchObject([{ value: false }, { value: false }]);
+  expect(await queue.take({ wait: false })).toBeUndefined();
+});

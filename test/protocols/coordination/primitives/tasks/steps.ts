@@ -101,6 +101,7 @@ const ofGroups = [
   make('answer', { queue, key, answer: value, seen: fc.constant('') }),
   make('renew', { ...held, note: value, position }),
   make('renew', { ...held, begun: fc.boolean() }),
+  { weight: 2, arbitrary: make('hasten', { queue, key }) },
   make('giveBack', { ...held, aside: full }),
   make('giveBack', { ...held, lost: full }),
   make('fail', { ...held, error: fc.constant('why'), failure: value, retry: fc.boolean() }),
