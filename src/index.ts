@@ -54,6 +54,7 @@ export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agen
 export { defineAgent } from './agents/definition/define-agent.ts';
 export type {
   ActionContext,
+  AgentApi,
   DefineAgentOptions,
   Frozen,
   LocalContext,

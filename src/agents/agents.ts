@@ -131,8 +131,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined.
    *
    * @remarks
-   * An existing agent gets the default of a new field, also in nested objects, if it has saved since release 0.2.0 was
-   * replaced. A field that the agent has removed stays away.
+   * An existing agent gets the default of a new field, also in nested objects, unless release 0.2.0 or an earlier one
+   * saved it last. A field that the agent has removed stays away.
    */
   readonly initialState?: State;
   /**

@@ -4,6 +4,7 @@
  */
 
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
+import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
@@ -42,7 +43,7 @@ import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
-import { agentsOver, followDefinitions } from './wiring/agents.ts';
+import { agentsOver } from './wiring/agents.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import type { Locate } from './wiring/store.ts';
 import { agentFactsIn, watchStuckWork } from './wiring/stuck-work.ts';
@@ -243,7 +244,7 @@ export async function assemble<Custom>(
           status: () => coordination.coordination.status(),
         });
   const hosts = 'hosts' in supervised ? supervised.hosts : undefined;
-  const definitions = followDefinitions(hosts, { registry: agents, messaging, warn: warnOfAgents });
+  const definitions = checkCallers({ hosts, registry: agents, membership, messaging, warn: warnOfAgents });
   if (options.replicate === 'zone') {
     messaging.sendQueues.waker = new RelayedWaker({
       clock: of('agents').clock,

@@ -115,6 +115,7 @@ const unused = [
     'keepBytes',
     'again',
     'noMessage',
+    'extraArgument',
     'seen',
     'vector',
     'generation',

@@ -166,10 +166,16 @@ it('lets a client that calls the methods itself do no more than a page', async (
   const release = t.hold();
   await submit({ ...user('book'), metadata: { from: 'server', mine: 1 } });
   const question = { ...user('forged'), id: 'f', role: 'system' };
-  const forged = [
-    await call<string>('send.start', 'forged'),
-    await call<string>('turn.start', { id: 'x', kind: 'ask', question }),
-  ];
+  const forgeries = Object.entries({ 'send.start': 'forged', 'turn.start': { id: 'x', kind: 'ask', question } });
+  for (const forgery of forgeries) await expect(call(...forgery)).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+  expect(await t.mesh.workflows.list()).toHaveLength(1);
+  const naming = { subject: 'ada', agents: [{ name: 'chat/ada', methods: ['send', 'turn'] }] };
+  using named = connect(t.url, { token: await t.mesh.access.grant(naming) });
+  const forged = await Promise.all(
+    forgeries.map(([method, message]) =>
+      named.call<string>('chat/ada', message, { method, idempotencyKey: 'checked.a' }),
+    ),
+  );
   expect(shown(await t.chats.messages('ada'))).toBe('book|');
   release();
   for (const run of forged) await expect(t.mesh.workflows.get(run).result()).rejects.toThrow('Only servers');

@@ -10,7 +10,7 @@ import { isPlainObject } from '../../crdt/registry/record.ts';
 import { durableCodeOf } from '../../protocols/messaging/methods.ts';
 import { type AgentDefinition, definitionMark } from '../agents.ts';
 import { kindConfig } from '../kind-options.ts';
-import type { ApiOf, DefineAgentOptions } from './definition.ts';
+import type { AgentApi, DefineAgentOptions } from './definition.ts';
 import { type Defined, hostOptions, kindOptionsOf } from './hosting.ts';
 
 /** `kindConfig` checks these. */
@@ -85,7 +85,7 @@ export function defineAgent<
   Query extends string = never,
 >(
   options: DefineAgentOptions<State, Local, Actions, Queries, View, Action, Query>,
-): AgentDefinition<ApiOf<Actions, Queries>, View> {
+): AgentDefinition<AgentApi<Actions, Queries>, View> {
   const checked = checkOptions('definition of an agent', schema, options, problemsOfMethods);
   const defined: Defined = { ...checked, state: copyPayload(checked.state) as object, isStrict: !(lenient in options) };
   kindConfig(defined.name, kindOptionsOf(defined), () => 0);

@@ -75,11 +75,11 @@ type ResultOf<Code> = Code extends (...given: never) => infer Result ? Result : 
 type MessageIn<Methods, Name> = Name extends keyof Methods ? MessageOf<Methods[Name]> : unknown;
 
 /** The methods of a definition, as callers see them. */
-export type ApiOf<Actions, Queries> = {
+export type AgentApi<Actions, Queries> = {
   [Name in keyof Actions | keyof Queries]: Name extends keyof Actions
     ? DurableMethod<MessageOf<Actions[Name]>, Awaited<ResultOf<Actions[Name]>>>
     : (message: MessageOf<Queries[Name & keyof Queries]>) => ResultOf<Queries[Name & keyof Queries]>;
-} & {};
+};
 
 /** The argument of `defineAgent`. `Action` and `Query` are the names of its methods. */
 export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action extends string, Query extends string>
@@ -114,6 +114,10 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   /**
    * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
    * instead. Members of the mesh may call all. Default: none.
+   *
+   * @remarks
+   * A node with `replicate: 'zone'`, or of release 0.2.0, does not know this list. Its calls with a `subject` reach only
+   * these methods, whatever the grant names.
    */
   readonly clients?: readonly NoInfer<Action | Query>[];
   /** By method: its description, and a Standard Schema that checks each message before it is stored. Tools show both. */

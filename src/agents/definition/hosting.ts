@@ -93,8 +93,19 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   }
   const listing = readOnly(alarms, id);
   for (const [name, query] of Object.entries(defined.queries)) {
-    handler[name] = (message: unknown, { subject, signal }: CallContext) =>
-      explained(id, () => query({ ...common, local, subject, signal, alarms: listing }, message));
+    handler[name] = (message: unknown, call: CallContext) => {
+      const context = {
+        ...common,
+        local,
+        alarms: listing,
+        subject: call.subject,
+        // A call makes its signal only on demand.
+        get signal() {
+          return call.signal;
+        },
+      };
+      return explained(id, () => query(context, message));
+    };
   }
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);

@@ -33,7 +33,7 @@ export interface KindHost {
   readonly isStrict?: boolean;
 }
 
-export type Definition = Required<Pick<KindHost, 'clients' | 'isStrict'>>;
+type Definition = Required<Pick<KindHost, 'clients' | 'isStrict'>>;
 
 /** The most definitions that are remembered without a host. */
 const maxRemembered = 1_000;

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import * as v from 'valibot';
+import type { Definitions } from '../../agents/definition/callers.ts';
 import type { Access, IdentityProvider, Principal } from '../../base/access/access.ts';
 import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/access/grant.ts';
 import { checkCall, invalid, wholeFrom } from '../../base/checks/arguments.ts';
@@ -11,12 +12,6 @@ import { within } from '../../base/runtime/waiting.ts';
 import { Ledger, type LedgerParts } from './ledger.ts';
 import { keyPrefix, Signer } from './signer.ts';
 import * as tokens from './tokens.ts';
-
-/** What the kinds of `defineAgent` open to clients. */
-export interface Definitions {
-  kinds(): Iterable<string>;
-  openMethods(agent: string): readonly string[] | undefined;
-}
 
 export interface AuthorityParts extends LedgerParts {
   readonly self: string;

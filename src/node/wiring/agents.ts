@@ -2,14 +2,10 @@
 
 import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
-import { sendCheck } from '../../agents/send-check.ts';
-import { kindOfId } from '../../agents/sleep/kinds.ts';
-import type { KindHosts } from '../../agents/supervision/kind-hosts.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
-import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
@@ -19,7 +15,6 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OwnedResources } from '../../work/owned-resources.ts';
 import type { MeshStreams } from '../../work/streams/mesh-streams.ts';
 import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
-import type { Definitions } from '../access/authority.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts
@@ -67,17 +62,6 @@ export function agentsOver<Custom>(
   messaging.managed.manager = agents.manager;
   parts.registry.replicasOf = (kind) => agents.manager.replicasOf(kind);
   return agents;
-}
-
-/** Lets the node's checks of messages and of grants follow what the hosts say about the kinds of `defineAgent`. */
-export function followDefinitions(
-  hosts: KindHosts | undefined,
-  { registry, messaging, warn }: Pick<AgentsParts, 'registry' | 'messaging' | 'warn'>,
-): Definitions {
-  const definitionOf = (id: AgentId) =>
-    hosts?.definitionOf(registry.lookup(id)?.kind ?? (kindOfId(id) || (/^(.+)@\*$/s.exec(id)?.[1] ?? '')));
-  messaging.checkSend = sendCheck((id) => definitionOf(id)?.isStrict === true, warn);
-  return { kinds: () => hosts?.definedKinds() ?? [], openMethods: (id) => definitionOf(id)?.clients };
 }
 
 /** Reports whether at least half of the members are silent. Members that are known to have exited do not count. */

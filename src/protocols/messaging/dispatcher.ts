@@ -58,6 +58,8 @@ export class Dispatcher implements RunHost {
   durable: DurableRuns | undefined;
   /** Called when a handler of an agent of a kind has thrown. */
   onAgentThrew: ((agent: AgentId, method: string, thrown: unknown) => void) | undefined;
+  /** Asked for each message that has a subject, before anything is stored. */
+  refusalOfSubject: ((invocation: Invocation, method: string) => QuorateError | undefined) | undefined;
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
   readonly #keyed: KeyedRuns;
@@ -122,8 +124,14 @@ export class Dispatcher implements RunHost {
       this.#refuse(invocation, noSuchMethod(invocation.agent, invocation.method));
       return;
     }
+    const name = durable ?? invocation.method;
+    const refusal = invocation.subject === undefined ? undefined : this.refusalOfSubject?.(invocation, name);
+    if (refusal !== undefined) {
+      this.#refuse(invocation, handlerFailed(invocation.agent, name, refusal));
+      return;
+    }
     const schemas = this.#handlers.schemas(invocation.agent);
-    if (schemas !== undefined && !this.#check(invocation, durable ?? invocation.method, schemas)) return;
+    if (schemas !== undefined && !this.#check(invocation, name, schemas)) return;
     invocation.handler = handler;
     invocation.run = method;
     const queue = this.queues.of(invocation.agent);

@@ -24,11 +24,13 @@ const account = defineAgent({
   },
   queries: {
     balance: ({ state }) => state.credits,
+    whole: ({ state }) => state,
     who: ({ id, key, subject }) => ({ id, key, subject }),
     async *payments({ lists }) {
       yield* lists.get<number>('payments');
     },
   },
+  clients: ['balance'],
   methods: { topUp: { description: 'Buys credits', input: z.number().positive() } },
   publish: ({ credits }) => ({ credits }),
 });
@@ -43,7 +45,7 @@ describe('a definition', () => {
     await expect(ada.topUp(13)).rejects.toMatchObject({ cause: { message: 'Unlucky.' } });
     await sim.advance(60_000);
     expect(host.agents.list()).toEqual([]);
-    expect(await ada.balance()).toBe(20);
+    expect([await ada.balance(), await ada.whole()]).toEqual([20, { credits: 20 }]);
     expect(await Array.fromAsync(ada.payments.stream())).toEqual([20]);
     expect(await ada.who(undefined, { subject: 'eve' })).toEqual({ id: 'account/a/da', key: 'a/da', subject: 'eve' });
     expect((await accounts.watch('a/da')[Symbol.asyncIterator]().next()).value).toEqual({ credits: 20 });
@@ -57,6 +59,20 @@ describe('a definition', () => {
     expect(mesh.registry.lookup(ada.id)?.methods).toEqual({
       topUp: { description: 'Buys credits', inputSchema: { type: 'number', exclusiveMinimum: 0 } },
     });
+  });
+
+  it('keeps its closed methods from the subjects of a node that cannot know them', async () => {
+    sim = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'ship', replicate: 'zone' }] });
+    const [host, full, ship] = sim.nodes as [Mesh, Mesh, Mesh];
+    host.agents.host(account);
+    await sim.advance(2_000);
+    const call = (from: Mesh, method: string, subject?: string) => from.call('account/a', 1, { method, subject });
+    for (const method of ['topUp', 'topUp.start'])
+      await expect(call(ship, method, 'eve')).rejects.toMatchObject({ cause: { code: 'NOT_PERMITTED' } });
+    expect(await host.workflows.list({ agent: 'account/a' })).toEqual([]);
+    expect([await call(ship, 'topUp'), await call(full, 'topUp', 'eve'), await call(ship, 'balance', 'eve')]).toEqual([
+      1, 2, 2,
+    ]);
   });
 
   it('takes the options of its host', async () => {

@@ -1,14 +1,14 @@
 /** Finds the mistakes in a message that would otherwise succeed with other data than the caller meant. */
 
-import { startSuffix } from '../base/access/owned-ids.ts';
-import { QuorateError } from '../base/errors.ts';
-import { extraArgument } from '../base/extra-argument.ts';
-import type { Warn } from '../base/reporting/warn-once.ts';
-import type { AgentId } from '../base/value.ts';
-import type { CallOptions } from '../protocols/messaging/call-options.ts';
-import type { SendCheck } from '../protocols/messaging/ref.ts';
-import { inRun } from '../work/workflows/tenure.ts';
-import { drafts } from './memory.ts';
+import { startSuffix } from '../../base/access/owned-ids.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { extraArgument } from '../../base/extra-argument.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { CallOptions } from '../../protocols/messaging/call-options.ts';
+import type { SendCheck } from '../../protocols/messaging/ref.ts';
+import { inRun } from '../../work/workflows/tenure.ts';
+import { drafts } from '../memory.ts';
 
 /**
  * Returns the check of the messages that applications send. It throws if the mistake concerns a kind of `defineAgent`,

@@ -1,0 +1,53 @@
+/** What the kinds of `defineAgent` ask of their callers. Each node learns that from the entries of the hosts. */
+
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
+import type { AgentId } from '../../base/value.ts';
+import { holdsAll, type Member, type Membership } from '../../protocols/membership/membership.ts';
+import { senderOf } from '../../protocols/messaging/caller.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import { kindOfId } from '../sleep/kinds.ts';
+import type { KindHosts } from '../supervision/kind-hosts.ts';
+import { sendCheck } from './send-check.ts';
+
+interface Parts {
+  /** Undefined on a node that holds only its zone. */
+  readonly hosts: KindHosts | undefined;
+  readonly registry: Pick<Registry, 'lookup'>;
+  readonly membership: Pick<Membership, 'get'>;
+  readonly messaging: LocalMessaging;
+  readonly warn: Warn;
+}
+
+/** What the definitions open to clients. */
+export interface Definitions {
+  kinds(): Iterable<string>;
+  /** Returns undefined for an agent of another kind. */
+  openMethods(agent: AgentId): readonly string[] | undefined;
+}
+
+/** The format of the first release that reads `clients`. */
+const firstFormat = 8;
+const knowsDefinitions = (member: Member | undefined): boolean =>
+  holdsAll(member) && (member?.formats?.state ?? 0) >= firstFormat;
+
+/** `KIND@*` stands for any replica of a kind. */
+const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') ? id.slice(0, -2) : '');
+
+/** Installs the checks of messages, and returns what the check of grants needs. */
+export function checkCallers({ hosts, registry, membership, messaging, warn }: Parts): Definitions {
+  const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
+  const openMethods = (id: AgentId) => definitionOf(id)?.clients;
+  messaging.checkSend = sendCheck((id) => definitionOf(id)?.isStrict === true, warn);
+  // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
+  messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
+    const sender: NodeId = senderOf(callerNode);
+    const isOpen = openMethods(agent)?.includes(method) ?? true;
+    if (isOpen || sender === messaging.self || knowsDefinitions(membership.get(sender))) return undefined;
+    const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all' and release 0.3.0 or later.`;
+    return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+  };
+  return { kinds: () => hosts?.definedKinds() ?? [], openMethods };
+}
