@@ -1,7 +1,9 @@
 /** A mistake is an error for a kind of `defineAgent`. Older forms work as before, and warn once. */
 import { afterEach, describe, expect, it } from 'vitest';
+import { chatAgent } from '../../../src/ai-sdk.ts';
 import { defineAgent, durable, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { says, scripted } from '../../integrations/ai-sdk/scripted.ts';
 
 let sim: SimulatedMesh;
 let logged: string[];
@@ -92,6 +94,15 @@ describe('a call to an agent outside of a step', () => {
       expect.stringContaining("'giver.give' calls 'add'"),
       expect.stringContaining("'gift' calls"),
     ]);
+  });
+
+  it('is sent from the settings of a chat, which released programs rely on', async () => {
+    const mesh = await start();
+    const ada = mesh.agents.host(counter).get('a');
+    const model = scripted(() => says('Hello.'));
+    const chats = chatAgent(mesh, 'chat', async () => ({ model, instructions: `Credits: ${await ada.read()}` }));
+    expect(await (await chats.send('a', 'Hi')).result()).toMatchObject({ type: 'finish' });
+    expect(logged).toEqual([expect.stringContaining("'chat.send' calls 'read'")]);
   });
 });
 
