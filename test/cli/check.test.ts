@@ -79,6 +79,13 @@ it('lets no code call an agent outside of a step', async () => {
   expect([report.skipped, await mesh.agents.inspect(ada.id)]).toMatchObject([{ order: 1 }, undefined]);
 });
 
+it('checks more runs than the control socket takes requests at once', async () => {
+  const many = await Promise.all(Array.from({ length: 100 }, () => mesh.workflows.start('order')));
+  for (const one of many) for await (const { waitsFor } of one.watch()) if (waitsFor.length > 0) break;
+  expect((await run('check', module('careless'))).out).toContain('Checked 103 open runs and 1 stored state: 102 would');
+  await Promise.all(many.map((one) => one.signal('paid').then(() => one.result())));
+});
+
 it('refuses code that defines nothing', async () => {
   expect(await run('check', module('shop'))).toMatchObject({ code: exitCodes.usage, err: /exports nothing/ });
   await expect(checkDeploy(mesh, [])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

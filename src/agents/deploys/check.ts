@@ -1,5 +1,6 @@
 /** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
 
+import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { StateReader, Store } from '../../protocols/store/store.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../work/workflows/dry-run.ts';
 import { AgentRecords } from '../states/agent-records.ts';
@@ -14,6 +15,8 @@ export interface CheckParts {
 
 /** A dry run that waits for its code costs nothing, so many are under way at once. Their number bounds the memory. */
 const maxAtOnce = 256;
+/** The mesh that is read may be serving users, and its control socket takes 64 requests at once. */
+const maxReads = 32;
 /**
  * The problems that the report of `checkDeploy` lists. Its `onProblem` gets all.
  * @limit Workflows
@@ -22,12 +25,13 @@ const maxListedProblems = 1_000;
 
 export async function check(
   { store, agents, workflows }: CheckParts,
-  reader: StateReader,
+  source: StateReader,
   options: DeployCheckOptions & { readonly only?: 'parked' },
 ): Promise<DeployReport> {
   const { only, openOnly, onProblem, onProgress } = options;
   const failed = new AbortController();
   const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
+  const reader = paced(source, signal);
   const reading = readingStore(store, reader);
   const counts = { runs: 0, states: 0, broken: 0 };
   const problems: DeployProblem[] = [];
@@ -67,4 +71,17 @@ export async function check(
     );
   }
   return { ...counts, problems, skipped: Object.fromEntries(skipped) };
+}
+
+function paced(reader: StateReader, signal: AbortSignal): StateReader {
+  const slots = new Semaphore(maxReads);
+  const inTurn = async <T>(read: () => Promise<T>): Promise<T> => {
+    if (!slots.tryAcquire()) await slots.acquire(AbortSignal.any([signal]));
+    return read().finally(() => slots.release());
+  };
+  return {
+    clock: reader.clock,
+    query: (query) => inTurn(() => reader.query(query)),
+    load: (stored) => inTurn(() => reader.load(stored)),
+  };
 }
