@@ -147,7 +147,19 @@ const runFields = {
     named(
       'RunDelay',
       v.object({
-        kind: v.picklist(['approval', 'event', 'queued', 'host', 'agent', 'paused', 'stuck']),
+        kind: v.picklist([
+          'approval',
+          'event',
+          'sleep',
+          'child',
+          'retry',
+          'limit',
+          'queued',
+          'host',
+          'agent',
+          'paused',
+          'stuck',
+        ]),
         message: maybeText,
         run: maybeText,
         until: v.optional(time),

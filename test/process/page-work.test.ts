@@ -148,7 +148,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
       .start(undefined, { id: 'r' });
     await open('run=r');
     await sheet()
-      .getByText(/It waits for its child kid\..*nobodys/)
+      .getByText(/It waits for its child 'kid'\..*nobodys/)
       .waitFor();
     await button('Pause').click();
     await button('Resume').click();

@@ -88,13 +88,12 @@ async function readPage(
     failureOf(run, status, waitOptions),
   ]);
   const halted = await haltedChildren(all, steps, waitOptions);
-  const ofChildren = [...halted].map(([child, why]) => `It waits for its child ${child}. ${why}`);
   const reason = delayOf(status);
   return {
     ...facts,
     state: shownState(status),
     behind: queuedBehind(status),
-    trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : ofChildren) : errorLines(failure),
+    trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : []) : errorLines(failure),
     delay: delay?.needsRepair ? undefined : reason,
     waits: waitsFor.map((wait) => waitOf(of, wait)),
     acts: actsOf(status),

@@ -3,8 +3,9 @@ import { agentOfRun } from '../../base/access/owned-ids.ts';
 import type { ReadOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, parseReply } from '../../protocols/store/store.ts';
 import * as delays from './delays.ts';
-import { decoded, stuckError } from './failures.ts';
-import { definedSchema, foundSchema, type Head, versionsSchema } from './journal/commands.ts';
+import { decoded, failureIn, stuckError } from './failures.ts';
+import { type Activity, activitiesSchema, activityFormat } from './journal/activity.ts';
+import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from './journal/commands.ts';
 import { isApproval } from './journal/questions.ts';
 import { accepted } from './journal/refusals.ts';
 import { loadIfKept } from './journal-pages.ts';
@@ -29,6 +30,7 @@ export class DelayReader {
   readonly #agents: AgentFacts | undefined;
   readonly #options: ReadOptions | undefined;
   readonly #heads: ReadonlyMap<string, Head>;
+  readonly #running: readonly string[];
   readonly #answers = new Map<string, Promise<unknown>>();
 
   /** `heads` are those that the caller has read. */
@@ -41,6 +43,7 @@ export class DelayReader {
     this.#agents = parts.agents;
     this.#options = options;
     this.#heads = new Map(heads.map((head) => [head.id, head]));
+    this.#running = heads.flatMap(({ id, state }) => (state === 'running' || state === 'undoing' ? [id] : []));
   }
 
   /** Saves the query for a run whose outcome the caller has read. */
@@ -56,14 +59,13 @@ export class DelayReader {
     if (head.state === 'stuck') return this.#ofStuck(head);
     if (head.state === 'waiting') return this.#ofWaiting(head, depth);
     // A host owns the call for a moment whenever it tries to wake the agent.
-    return (head.node === undefined ? undefined : this.#ofAgent(head)) ?? this.#ofRunning(head);
+    return (head.node === undefined ? undefined : this.#ofAgent(head)) ?? this.#ofRunning(head, depth);
   }
 
   async #ofStuck(head: Head): Promise<Delay> {
     const found = await this.#find(head.id);
     if (found?.head.state !== 'stuck') return undefined;
-    const stored = found.outcome && (await loadIfKept(this.#client, found.outcome, this.#options));
-    return delays.stuck(stuckError(head, decoded(stored)).message);
+    return delays.stuck(stuckError(head, decoded(await this.#load(found.outcome))).message);
   }
 
   async #ofWaiting(head: Head, depth: number): Promise<Delay> {
@@ -100,9 +102,36 @@ export class DelayReader {
     });
   }
 
-  #ofRunning({ waits }: Head): Delay {
-    const [label] = waits.find(([name]) => isApproval(name)) ?? waits[0] ?? [];
-    return label === undefined ? undefined : delays.asking(label);
+  async #ofRunning({ id, waits }: Head, depth: number): Promise<Delay> {
+    const { retry, sleep, child, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
+    if (ofChild?.needsRepair) return ofChild;
+    if (retry !== undefined) return delays.retrying(retry, failureIn(await this.#load(retry.error)));
+    const [label] = waits.find(([name]) => isApproval(name)) ?? (isWorking ? [] : waits[0]) ?? [];
+    if (label !== undefined) return delays.asking(label);
+    if (isWorking) return undefined;
+    return ofChild ?? (sleep && delays.sleeping(Object(decoded(await this.#load(sleep))).until));
+  }
+
+  /** The runs that the caller has read share their queries. */
+  async #activityOf(id: string): Promise<Activity | undefined> {
+    const isListed = this.#running.includes(id);
+    const ids = isListed ? this.#running : [id];
+    return (await this.#once(isListed ? 'activity' : `activity ${id}`, () => this.#activities(ids)))[ids.indexOf(id)];
+  }
+
+  async #activities(ids: readonly string[]): Promise<Activity[]> {
+    const all: Activity[] = [];
+    if (!(await this.#once('format', () => this.#client.hasFormat(activityFormat, this.#options)))) return all;
+    while (all.length < ids.length) {
+      const query = { kind: 'journal.activity', ids: ids.slice(all.length, all.length + maxActivities) };
+      all.push(...parseReply(activitiesSchema, await this.#query(query)));
+    }
+    return all;
+  }
+
+  async #load(stored: Uint8Array | undefined): Promise<Uint8Array | undefined> {
+    return stored && loadIfKept(this.#client, stored, this.#options);
   }
 
   async #ofOther(id: string, depth: number): Promise<Delay> {

@@ -1,5 +1,7 @@
 /** Why an open run makes no progress. Its status, health, `doctor` and the dashboard all take their words from here. */
 import { didYouMean } from '../../base/checks/known-names.ts';
+import { limitedForMs } from '../../base/errors.ts';
+import { explainThrown, reviveThrown, type Thrown } from '../../base/thrown.ts';
 import { isApproval } from './journal/questions.ts';
 import type { RunDelay } from './workflows.ts';
 
@@ -15,6 +17,9 @@ const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Del
 });
 
 const broken = { needsRepair: true };
+const maxErrorLength = 500;
+const timeOf = (time: unknown): number | undefined =>
+  typeof time === 'number' && !Number.isNaN(new Date(time).getTime()) ? Math.ceil(time) : undefined;
 const sentence = (text: string): string => (/[.!?]$/.test(text) ? text : `${text}.`);
 
 export const stuck = (message: string): Delay => delay('stuck', message, broken);
@@ -37,6 +42,25 @@ function behind(kind: Delay['kind'], text: string, run: string, its: Delay | und
 }
 
 export const queued = (run: string, its: Delay | undefined): Delay => behind('queued', queuedBehind(run), run, its);
+
+export const child = (run: string, its: Delay | undefined): Delay =>
+  behind('child', `It waits for its child '${run}'.`, run, its);
+
+/** Any member may have written `until`, and the journals of 0.2.0 have none. */
+export function sleeping(until: unknown): Delay {
+  const time = timeOf(until);
+  return delay('sleep', `It sleeps${time === undefined ? '' : ` until ${new Date(time).toISOString()}`}.`, {
+    until: time,
+  });
+}
+
+export function retrying({ name, tries, at }: { name: string; tries: number; at: number }, error: Thrown): Delay {
+  const why = sentence(explainThrown(error).slice(0, maxErrorLength).toWellFormed());
+  const limitedMs = limitedForMs(reviveThrown(error));
+  if (limitedMs === undefined)
+    return delay('retry', `Its step '${name}' is tried again after attempt ${tries}: ${why}`);
+  return delay('limit', `A limit holds its step '${name}' back: ${why}`, { until: timeOf(at + limitedMs) });
+}
 
 export const cannotWake = (why: string): Delay => delay('agent', sentence(`Its agent cannot wake: ${why}`), broken);
 

@@ -330,7 +330,7 @@ export class Execution implements RunControl {
   }
 
   sleep(number: number, ms: number): void {
-    this.#jobs.noteSleep(number, ms);
+    this.#jobs.noteSleep(number, ms, this.#resumedAt + ms);
     this.at(number, this.#resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
   }
 

@@ -26,7 +26,7 @@ import type { Outcomes } from './unwritten-outcomes.ts';
 import type { WideAbort } from './wide-abort.ts';
 
 /** The value of a `began` note. */
-export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
+export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number; readonly until?: number };
 
 export interface RunParts extends OwnedRun {
   readonly slowSteps: SlowSteps;
@@ -128,8 +128,8 @@ export class Jobs {
     }
   }
 
-  noteSleep(call: number, ms: number): void {
-    if (ms >= noteAfterMs) void this.note(call, 'sleep', { agoMs: 0 });
+  noteSleep(call: number, ms: number, until: number): void {
+    if (ms >= noteAfterMs) void this.note(call, 'sleep', { agoMs: 0, until });
   }
 
   /** Records that a call has begun, unless the journal says so already. */

@@ -319,16 +319,35 @@ export interface WorkflowStatus {
   readonly rerunAs: string | undefined;
 }
 
-/** What an open run waits for. Of several waits, this is the one that most needs a person. */
+/**
+ * What an open run waits for. Of several waits, this is the one that most needs a person.
+ *
+ * @remarks
+ * Sleeps, retries, limits and children show once all validators run this release. Only the latest 256 children count,
+ * and no sleep or retry that 32 results have followed. A step that waits for a slot of `concurrency` does not show.
+ */
 export interface RunDelay {
   /**
    * - `approval`, `event`: `waitsFor` has the details.
+   * - `sleep`, `child`: `until` and `run` have them.
+   * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
    * - `queued`: a durable call waits for an earlier call of its agent.
    * - `host`: no live node defines its workflow in its version, or its agent's kind.
    * - `agent`: its agent is about to wake, or cannot.
    * - `paused`, `stuck`: as its state.
    */
-  readonly kind: 'approval' | 'event' | 'queued' | 'host' | 'agent' | 'paused' | 'stuck';
+  readonly kind:
+    | 'approval'
+    | 'event'
+    | 'sleep'
+    | 'child'
+    | 'retry'
+    | 'limit'
+    | 'queued'
+    | 'host'
+    | 'agent'
+    | 'paused'
+    | 'stuck';
   /** The reason in words, with that of `run`. It may quote errors, so a client with a grant does not get it. */
   readonly message: string | undefined;
   /** The id of the run that this one waits for. A client with a grant does not get it. */

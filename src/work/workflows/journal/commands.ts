@@ -34,6 +34,8 @@ export const maxBatchBytes = 40 * 1024;
 const maxBatchEntries = 128;
 /** A head lists this many waits. */
 export const maxWaitsShown = 16;
+/** So many of the longest ids fit into a query. */
+export const maxActivities = 50;
 /** The most events that a run can pass on unread when it continues as new. */
 export const maxUnread = 128;
 /** The most children that a parked run can wait for. */
@@ -247,6 +249,7 @@ export const journalQueries = v.variant('kind', [
     only: v.optional(v.picklist(['stuck', 'parked'])),
     after: v.optional(whole()),
   }),
+  v.strictObject({ kind: v.literal('journal.activity'), ids: v.pipe(v.array(name), v.maxLength(maxActivities)) }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   v.strictObject({ kind: v.literal('journal.agent'), id: name }),
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),

@@ -5,6 +5,7 @@ import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
+import { activitiesOf } from './activity.ts';
 import {
   asHost,
   type Head,
@@ -51,6 +52,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
+  if (query.kind === 'journal.activity') return done(activitiesOf(rows, query.ids));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
