@@ -7,7 +7,7 @@ import { defineChat, tokenFor } from './chat.ts';
 import { scriptedModel, story } from './scripted-model.ts';
 
 test('another node finishes the answer of one that crashes', async (t) => {
-  const sim = await simulateMesh({ nodes: 3 });
+  const sim = await simulateMesh({ nodes: 3, replay: true });
   t.after(() => sim.stop());
   const [first, second] = sim.nodes;
   const model = scriptedModel((ms) => sim.advance(ms));
@@ -24,7 +24,7 @@ test('another node finishes the answer of one that crashes', async (t) => {
 });
 
 test('a booking waits for its approval', async (t) => {
-  const sim = await simulateMesh({ nodes: 3 });
+  const sim = await simulateMesh({ nodes: 3, replay: true });
   t.after(() => sim.stop());
   const [mesh] = sim.nodes;
   const model = scriptedModel((ms) => sim.advance(ms));

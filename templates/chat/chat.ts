@@ -3,6 +3,7 @@ import { type LanguageModel, tool } from 'ai';
 import type { Mesh } from 'quorate';
 import { type ChatAgent, chatAgent, stepOf } from 'quorate/ai-sdk';
 import * as z from 'zod';
+import { scriptedModel } from './scripted-model.ts';
 
 export function defineChat(mesh: Mesh, model: LanguageModel): ChatAgent {
   return chatAgent(mesh, 'chat', ({ key: user }) => ({
@@ -13,6 +14,9 @@ export function defineChat(mesh: Mesh, model: LanguageModel): ChatAgent {
     ui: { messageMetadata: showProcess },
   }));
 }
+
+/** `npx quorate check chat.ts` replays the open turns against this file. It calls no model. */
+export default (mesh: Mesh) => defineChat(mesh, scriptedModel());
 
 const bookRoom = (mesh: Mesh, user: string) =>
   tool({

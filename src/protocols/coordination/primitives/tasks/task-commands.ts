@@ -107,7 +107,6 @@ function giveBack(store: TaskStore, task: Task, command: CommandOf<'giveBack'>, 
   requeue(store, task, goesOn ? {} : { notBefore: context.time + Math.min(task.backoffMs, givenBackMs) });
 }
 
-/** Answers, cancels or retries a task. Any node may do that. */
 export function hasten(store: TaskStore, { queue, key }: CommandOf<'hasten'>): Answer {
   const task = store.find(queue, key);
   if (task?.state !== 'waiting' || task.failures === 0) return done(false);
@@ -115,6 +114,7 @@ export function hasten(store: TaskStore, { queue, key }: CommandOf<'hasten'>): A
   return done(true);
 }
 
+/** Answers, cancels or retries a task. Any node may do that. */
 export function manage(store: TaskStore, command: CommandOf<'answer' | 'cancel' | 'retry'>, node: NodeId): Answer {
   const task = store.find(command.queue, command.key);
   if (task === undefined || task.state === 'cancelled' || task.state === 'done') return done(false);
