@@ -39,6 +39,8 @@ export interface Hold {
   /** How many holders in a row crashed before this one. It is undefined if a supervisor restarts the agent. */
   readonly crashes: number | undefined;
   readonly since: number;
+  /** The agent is a suspect whose trial has not begun, so a crash does not count against it. */
+  readonly isWaiting?: boolean | undefined;
 }
 
 const incarnations = table<[node: NodeId], readonly [number: number, turn: IncarnationId, until: number]>(
@@ -48,7 +50,15 @@ const incarnations = table<[node: NodeId], readonly [number: number, turn: Incar
 const ended = table<[incarnation: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
 const holds = table<
   [id: string],
-  readonly [kind: string, node: NodeId, incarnation: number, token: number, crashes: number | undefined, since: number]
+  readonly [
+    kind: string,
+    node: NodeId,
+    incarnation: number,
+    token: number,
+    crashes: number | undefined,
+    since: number,
+    isWaiting?: true,
+  ]
 >('states.hold');
 /** The last take of each id in an incarnation. It outlives its hold if a copy of that or an earlier take must be refused. */
 export const attempts = table<[incarnation: number, id: string], readonly [attempt: number, isKept: boolean]>(
@@ -128,7 +138,9 @@ function sweep(incarnation: number, context: RowContext): void {
 /** Returns the hold of an id, even if its incarnation has ended. */
 function holdOf(rows: RowReader, id: string): Hold | undefined {
   const row = rows.get(holds, [id]);
-  return row && { kind: row[0], node: row[1], incarnation: row[2], token: row[3], crashes: row[4], since: row[5] };
+  if (row === undefined) return undefined;
+  const [kind, node, incarnation, token, crashes, since, isWaiting] = row;
+  return { kind, node, incarnation, token, crashes, since, isWaiting };
 }
 
 export function validHoldOf(rows: RowReader, id: string): Hold | undefined {
@@ -139,8 +151,10 @@ export function validHoldOf(rows: RowReader, id: string): Hold | undefined {
 /** Returns the token of the present holder of a record, if it has one. */
 export const holderToken = (rows: RowReader, id: string): number | undefined => validHoldOf(rows, id)?.token;
 
-const crashesAfter = ({ crashes = 0, since }: Hold, time: number): number =>
-  time - since > goodHoldMs ? 1 : crashes + 1;
+function crashesAfter({ crashes = 0, since, isWaiting }: Hold, time: number): number {
+  if (isWaiting) return crashes;
+  return time - since > goodHoldMs ? 1 : crashes + 1;
+}
 
 /** Returns the crash count of an orphan, even if the sweep has not reached it yet, and undefined for other agents. */
 export function crashesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
@@ -152,10 +166,11 @@ export function crashesOf(kind: string, id: string, { rows, time }: RowContext):
 
 export function putHold(
   id: string,
-  { kind, node, incarnation, token, crashes, since }: Hold,
+  { kind, node, incarnation, token, crashes, since, isWaiting }: Hold,
   { rows }: RowContext,
 ): void {
-  rows.put(holds, [id], [kind, node, incarnation, token, crashes, since], { node, name: kind });
+  const row = [kind, node, incarnation, token, crashes, since] as const;
+  rows.put(holds, [id], isWaiting ? [...row, true] : row, { node, name: kind });
 }
 
 /** Removes an agent from the orphans. An expired hold goes too, or the sweep would make the agent an orphan again. */

@@ -1,16 +1,19 @@
 /** The owner of the instances of sleeping agents in this process: wakes them on request, and makes room for them. */
 
+import { ignoring } from '../../base/catching.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { encodeInOrder } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
-import type { Store } from '../../protocols/store/store.ts';
-import { isExpected, isPoison, isSuspect } from '../../protocols/store/store.ts';
+import type { Store, Trial } from '../../protocols/store/store.ts';
+import { defaultMaxCrashes, graceMs, isExpected, isPoison, isSuspect } from '../../protocols/store/store.ts';
 import type { FailedAgent } from '../agents.ts';
 import {
   AgentInstance,
@@ -61,12 +64,15 @@ const drains = { idle: 'mailbox', leaving: 'mailbox', stale: 'calls', failed: 'c
 /** All agents share this error, because its stack costs more than the rest of falling asleep. */
 const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
+const isAskedFor = new Error('Somebody waits for the agent.');
 
 interface Activation {
   /** The instance, once the agent's record is taken. */
   instance: AgentInstance | undefined;
   /** The first reason that was given to end the activation. */
   ending: Ending | undefined;
+  /** Set if the agent wakes unasked, as an orphan. It aborts when somebody asks for the agent. */
+  readonly unasked: AbortController | undefined;
   /** Resolves with an answer if the agent does not wake. */
   started: Promise<WakeAnswer | undefined>;
   /** Resolves when the agent can wake again, with the answer for those who have waited for that. */
@@ -124,6 +130,7 @@ export class Host {
         if ('is' in begun) return begun;
         [activation, hasBegun] = [begun, true];
       }
+      if (!request.isOrphan) activation.unasked?.abort(isAskedFor);
       const answer = await activation.started;
       if (answer === undefined && activation.instance?.isOpen === true) {
         this.#activityOf(id)?.expect();
@@ -185,7 +192,8 @@ export class Host {
     if (backoff !== undefined && waitMs > maxWaitMs) return backoff.last;
     const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name);
     if (why !== undefined) return refused(why);
-    const activation = { instance: undefined, ending: undefined } as Activation;
+    const unasked = request.isOrphan ? new AbortController() : undefined;
+    const activation = { instance: undefined, ending: undefined, unasked } as Activation;
     activation.started = this.#start(activation, kind, request, backoff === undefined ? 0 : waitMs);
     activation.gone = activation.started.then(async () => {
       await activation.instance?.stopped;
@@ -246,7 +254,8 @@ export class Host {
   async #take({ config }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {
     const { records } = this.#parts;
     try {
-      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge };
+      const maxCrashes = isOrphan ? (config.maxFailures ?? defaultMaxCrashes) : undefined;
+      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes };
       const taking = await records.take(id, config.name, options);
       if (taking.outcome === 'taken') return taking.record;
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };
@@ -258,21 +267,55 @@ export class Host {
     }
   }
 
-  /** Isolates an agent that may be what crashes its processes, until the work that it takes up again is over. */
-  async #admit(activation: Activation, { id, crashes }: FencedStore, signal: AbortSignal): Promise<void> {
+  /** Gives up an agent that crashes its processes, and puts one on trial that may do so (`suspects.ts`). */
+  async #admit(activation: Activation, record: FencedStore, signal: AbortSignal): Promise<void> {
+    const { id, crashes } = record;
     if (this.#parts.obstacle(id) !== undefined) return this.#stop(activation, { why: 'leaving' });
     const instance = activation.instance as AgentInstance;
     const { maxFailures } = instance.kind.config;
     if (isPoison(crashes, maxFailures)) {
       throw new Error(
-        `Its process ended ${crashes} times in a row while it was awake. Its next message wakes it again.`,
+        `Its process ended ${crashes} times in a row while it was at work. Its next message wakes it again.`,
       );
     }
     if (!isSuspect(crashes, maxFailures)) return;
-    const trial = await this.#parts.suspects.enter(crashes, maxFailures, signal);
-    const leave = (): void => trial[Symbol.dispose]();
-    void instance.stopped.then(leave);
-    void activation.started.then(() => this.#activityOf(id)?.onRest(leave));
+    const { unasked } = activation;
+    let trial: Trial | undefined;
+    if (unasked !== undefined) {
+      const entering = this.#parts.suspects.enterPatiently(crashes, maxFailures, firstOf(signal, unasked.signal));
+      trial = await entering.catch(ignoring((error) => error === isAskedFor));
+      void instance.stopped.then(() => trial?.[Symbol.dispose]());
+      await record.noteTrial('begun');
+    }
+    this.#acquit(activation, record, trial, signal).catch((error: unknown) => {
+      if (!signal.aborted && record.isHeld) this.#parts.onError(error, `the trial of agent ${id}`);
+    });
+  }
+
+  /**
+   * Ends the trial when the process has outlived the factory, the work of `keepAwake` and the first message. A durable
+   * call has a trial of its own.
+   */
+  async #acquit(activation: Activation, record: FencedStore, trial: Trial | undefined, signal: AbortSignal) {
+    const { clock, messaging, durable } = this.#parts;
+    const { id } = record;
+    await activation.started;
+    const activity = this.#activityOf(id);
+    if (activity === undefined) return;
+    let mailbox: MailboxProgress;
+    do {
+      await untilAborted(activity.rested(), signal);
+      trial?.onRest();
+      await pause(clock, graceMs, signal);
+      mailbox = messaging.progressOf(id);
+    } while (activity.isWorking || (mailbox.isBusy && mailbox.ended === 0));
+    // An agent that nobody needs falls asleep, so that even a timer of its factory cannot keep ending processes.
+    if (mailbox.ended === 0) {
+      if (durable.runnerOf(id)?.isBusy !== true) return activity.sleep();
+      activity.idleMs = 0;
+    }
+    await record.noteTrial('passed');
+    trial?.[Symbol.dispose]();
   }
 
   #failed(id: AgentId, thrown: unknown): WakeAnswer {

@@ -62,10 +62,11 @@ export class Activity {
     return work;
   }
 
-  /** Calls the listener when no promise of `keepAwake` is pending, possibly several times. */
-  onRest(listener: () => void): void {
-    this.#onRest = listener;
-    if (this.#works === 0) listener();
+  /** Resolves when no promise of `keepAwake` is pending. It serves one caller at a time. */
+  async rested(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#onRest = resolve;
+    if (this.#works > 0) await promise;
   }
 
   /** Notes that a message is on its way. */

@@ -38,7 +38,7 @@ import type {
 import { inRank } from './version-vector.ts';
 import { readVersioned } from './versions.ts';
 
-type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token'>;
+type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'>;
 
 /** What a take has found, before any state is loaded. */
 export type HoldResult =
@@ -63,11 +63,14 @@ export class AgentRecords implements Records {
   }
 
   async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<TakeResult> {
-    const { onlyIfExists, onlyIfOrphan, signal, timeoutMs } = options;
+    const { onlyIfExists, onlyIfOrphan, maxCrashes, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
-    const result = await this.hold(wanted, wait).catch(async (error: unknown) => {
+    const promised = maxCrashes === undefined ? wanted : { ...wanted, maxLosses: maxCrashes };
+    const result = await this.hold(promised, wait).catch(async (error: unknown) => {
+      // Validators of 0.2.0 refuse the field.
+      if (promised !== wanted && isQuorateError(error, 'WRONG_VERSION')) return this.hold(wanted, wait);
       if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
       // At the quota, agents that exist still wake.
       const existing = await this.hold({ ...wanted, mode: 'existing' }, wait);

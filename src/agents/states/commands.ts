@@ -57,6 +57,8 @@ export const commands = v.variant('kind', [
     mode: v.picklist(['create', 'existing', 'orphan', 'supervised']),
     /** The token of the agent's name, so that a supervised run has only one. Default: a new token. */
     token: v.optional(whole(1)),
+    /** The limit of the agent's crashes. With it, the holder promises to say when the trial of a suspect begins. */
+    maxLosses: v.optional(whole()),
     input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
   }),
   v.strictObject({
@@ -81,6 +83,8 @@ export const commands = v.variant('kind', [
     /** A copy of the take may still be on its way, and must be refused. */
     isDoubtful: v.boolean(),
   }),
+  /** The trial of a suspect has begun, so that crashes count against it, or has been passed, which resets its count. */
+  v.strictObject({ kind: v.literal('states.trial'), id: name, token: whole(), has: v.picklist(['begun', 'passed']) }),
   /** Keeps the record of an agent that was started explicitly, even if it stores nothing. */
   v.strictObject({ kind: v.literal('states.keep'), id: name, of: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),

@@ -1,6 +1,7 @@
 /** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
 
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -46,7 +47,7 @@ export class FencedStore implements StateStore {
   /** A spec knows the agent. */
   readonly isSupervised: boolean;
   token = 0;
-  /** How many processes in a row crashed while they held the record. A release or a minute of holding resets it. */
+  /** The crashes that counted against the agent at the take. A release, a trial or a minute of holding resets them. */
   crashes = 0;
   /**
    * The lengths of the agent's lists when the record was taken. `isDue` says whether a durable call could go on then.
@@ -130,6 +131,14 @@ export class FencedStore implements StateStore {
     if (!this.isHeld) throw this.signal.reason;
     if (this.releasing !== undefined) throw this.#lossOf('released');
     return this.#queue.save(next);
+  }
+
+  /** Records how far the trial of a suspect has come. It does nothing unless the group has that feature. */
+  async noteTrial(has: 'begun' | 'passed'): Promise<void> {
+    const { id, token, signal } = this;
+    const command = { kind: 'states.trial', id, token, has };
+    const answer = await this.#store.client.repeat(command, resentUntil(signal)).catch(ignoring('WRONG_VERSION'));
+    if (answer !== undefined) unwrap(answer);
   }
 
   /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */

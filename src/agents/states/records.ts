@@ -18,6 +18,8 @@ export interface TakeOptions extends OrderingOptions {
   readonly onlyIfOrphan?: boolean | undefined;
   /** Combines states that conflict, which an eventual run can have left. Default: the winner is used. */
   readonly merge?: ((winner: Value, loser: Value) => Value) | undefined;
+  /** With this limit, a crash counts against a suspect only after `noteTrial`, if the group has that feature. */
+  readonly maxCrashes?: number | undefined;
 }
 
 export type TakeResult =

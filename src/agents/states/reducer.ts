@@ -23,6 +23,7 @@ import type {
   RowReducer,
 } from '../../protocols/store/declare.ts';
 import { type Answer, done, refused } from '../../protocols/store/declare.ts';
+import { isSuspect } from '../../protocols/store/store.ts';
 import {
   asHolder,
   attempts,
@@ -97,6 +98,8 @@ export class StatesReducer implements RowReducer<Command, Query> {
         return file(command, context);
       case 'states.write':
         return write(command, context);
+      case 'states.trial':
+        return noteTrial(command, context);
       case 'states.keep':
         return keep(command, context);
       case 'states.delete':
@@ -203,6 +206,14 @@ function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: Ro
   return ends === undefined ? done() : context.forward(ends, client);
 }
 
+function noteTrial({ id, token, has }: CommandOf<'trial'>, context: RowCommandContext): Answer {
+  const hold = validHoldOf(context.rows, id);
+  if (hold?.token !== token || hold.node !== context.client || hold.crashes === undefined) return done();
+  const crashes = has === 'passed' ? 0 : hold.crashes;
+  putHold(id, { ...hold, crashes, since: context.time, isWaiting: false }, context);
+  return done();
+}
+
 /** Lets the agent's current durable call follow its record. That is never refused. */
 function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext): void {
   const command = { kind: 'journal.follow', agent, how };
@@ -243,7 +254,7 @@ function asIncarnation(
 }
 
 function take(command: CommandOf<'take'>, { node, number: session }: Incarnation, context: RowCommandContext): Answer {
-  const { id, of: kind, mode, attempt } = command;
+  const { id, of: kind, mode, attempt, maxLosses } = command;
   const { rows } = context;
   let hold = validHoldOf(rows, id);
   if (hold !== undefined && hold.incarnation !== session) return refused('CONFLICT', { id, node: hold.node });
@@ -257,7 +268,8 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
     if (refusal !== undefined) return refusal;
     const counted = mode === 'supervised' ? undefined : (crashes ?? 0);
     const token = command.token ?? context.nextToken();
-    hold = { kind, node, incarnation: session, token, crashes: counted, since: context.time };
+    const isWaiting = maxLosses !== undefined && isSuspect(counted ?? 0, maxLosses);
+    hold = { kind, node, incarnation: session, token, crashes: counted, since: context.time, isWaiting };
     putHold(id, hold, context);
     if (crashes !== undefined) forgetOrphan(kind, id, context);
     rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });

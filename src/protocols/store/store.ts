@@ -57,7 +57,7 @@ export {
   lossReasonOf,
   underLease,
 } from './client/session.ts';
-export { defaultMaxCrashes, isLastChance, isPoison, isSuspect } from './client/suspects.ts';
+export { defaultMaxCrashes, graceMs, isPoison, isSuspect, type Trial } from './client/suspects.ts';
 export type { Following } from './client/watcher.ts';
 export type { FetchChunks } from './values/tree-walk.ts';
 export { ValueStore } from './values/value-store.ts';

@@ -1,28 +1,20 @@
 /**
  * Finds out whether a run is what crashes its processes, by the policy in the store's `suspects.ts`.
  *
- * Nothing says which run has caused a crash. So the first crashes count without evidence, and make the run a suspect. A
- * suspect runs apart from other suspects, and notes in its journal when its code or a step begins. A further crash
- * counts only after such a note. The isolation is over when the run makes progress, or only waits.
+ * A suspect notes in its journal when its code or a step begins, and a crash counts only after such a note. The
+ * isolation is over when the run makes progress, or has only waited for `graceMs`.
  *
  * Invariants:
  * - Progress resets the count of the run. A step has its own, which the progress of steps beside it does not reset.
  * - A crash does not count while a suspect only waits: for a slot, a retry, a child, a time or a signal.
  */
 
-import { pause } from '../../base/runtime/clock.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
-import { defaultMaxCrashes, isLastChance, isPoison, isSuspect, type Store } from '../../protocols/store/store.ts';
+import { defaultMaxCrashes, isPoison, isSuspect, type Store, type Trial } from '../../protocols/store/store.ts';
 import type { SuspectStep } from './failures.ts';
 import type { Entry } from './journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { WideAbort } from './wide-abort.ts';
-
-/**
- * Before its last chance, a suspect lets the process show that it can live without it. Processes may keep ending soon
- * after their start for another reason: a wrong setting, or new work, which is no suspect yet.
- */
-const lastChanceAfterMs = 10_000;
 
 /** The name of a `began` note without a call: the code has done its part, and no step is running. */
 const waitNote = 'wait';
@@ -157,7 +149,7 @@ export class CrashIsolation {
   readonly #store: Store;
   readonly #journal: OwnJournal;
   /** The isolation that is under way. It has a permit once the gate has admitted the run. */
-  #current: { readonly over: AbortController; permit?: Disposable } | undefined;
+  #current: { readonly over: AbortController; permit?: Trial } | undefined;
   /** This owner has noted a step or a wait since the code began. The journal may not show it yet. */
   #isPastCode = false;
 
@@ -185,14 +177,11 @@ export class CrashIsolation {
   }
 
   async #begin(over: AbortSignal): Promise<void> {
-    const current: { readonly over: AbortController; permit?: Disposable } = { over: new AbortController() };
+    const current: { readonly over: AbortController; permit?: Trial } = { over: new AbortController() };
     const signal = firstOf(over, current.over.signal);
-    const { clock, suspects } = this.#store;
-    const { count } = this.crashes;
     this.#current = current;
     try {
-      if (isLastChance(count)) await pause(clock, lastChanceAfterMs, signal);
-      current.permit = await suspects.enter(count, defaultMaxCrashes, signal);
+      current.permit = await this.#store.suspects.enterPatiently(this.crashes.count, defaultMaxCrashes, signal);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -222,7 +211,12 @@ export class CrashIsolation {
     this.end();
   }
 
-  /** Notes that the run has survived, and waits for somebody else. */
+  /** Call it when the code has begun to wait for somebody else. */
+  onRest(): void {
+    this.#current?.permit?.onRest();
+  }
+
+  /** Notes that the run has survived its grace, and waits for somebody else. */
   onIdle(): void {
     if (this.isOn) void this.#journal.write({ kind: 'idle' });
     this.end();

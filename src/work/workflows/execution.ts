@@ -16,9 +16,10 @@ import { QuorateError } from '../../base/errors.ts';
 import type { RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { pause } from '../../base/runtime/clock.ts';
+import { delay, pause } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
 import type { Value } from '../../base/value.ts';
+import { graceMs } from '../../protocols/store/store.ts';
 import { type AttemptParts, Attempts, type Step } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
 import { CrashIsolation, lossNote } from './crash-isolation.ts';
@@ -486,17 +487,23 @@ export class Execution implements RunControl {
   }
 
   async #noteIfWaiting(): Promise<void> {
+    const { clock } = this.#parts.store;
+    const [attempts, isolation, calls] = [this.#attempts, this.#isolation, this.calls];
     // A rejection that nobody handles ends the process only after this tick.
-    await pause(this.#parts.store.clock, 0);
-    const [attempts, isolation] = [this.#attempts, this.#isolation];
+    await pause(clock, 0);
     if (this.#isDelivering) return;
     if (this.#ending.aborted) {
       if (this.#isFrozen && attempts.isWithChildren) isolation.onChild();
-    } else if (this.calls.size > 0) {
-      // Without an open call, the code is still at work, even if it awaits something.
-      if (attempts.isResting) isolation.onIdle();
-      else if (!attempts.hasSlot) isolation.onQueued();
+      return;
     }
+    // Without an open call, the code is still at work, even if it awaits something.
+    if (calls.size === 0) return;
+    const { made } = calls;
+    if (attempts.isResting) isolation.onRest();
+    await delay(clock, graceMs, this.signal);
+    if (this.#isDelivering || this.#ending.aborted || calls.made !== made) return;
+    if (attempts.isResting) isolation.onIdle();
+    else if (!attempts.hasSlot) isolation.onQueued();
   }
 
   /** Undoes the steps of a run that has failed or was cancelled, and then ends the run. */

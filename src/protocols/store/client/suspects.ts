@@ -1,18 +1,30 @@
 /**
- * The crash policy of tasks, runs and agents: which count of crashes isolates work, and which gives it up. The reducer
- * of tasks applies `isSuspect` and `isPoison`, so other thresholds need a new format.
+ * The crash policy of tasks, runs and agents. The reducers apply `isSuspect` and `isPoison`, so other thresholds need a
+ * new format.
  *
- * A process that dies takes all its tasks and runs with it, and nothing says which one was to blame. So the more
- * processes a piece of work has lost in a row, the fewer other suspects run beside it, until it runs alone. The healthy
- * ones then finish. A suspect records that it begins, and only a crash after that record counts against it.
+ * The rule: a crash counts against the work whose code was running, or had run within `graceMs`. Nothing says which work
+ * that was, so the first crashes count against all that the process held, and make it a suspect. From then on it takes
+ * evidence. A suspect records that its trial begins, and only a crash during the trial counts. The trial ends when the
+ * work gets on, or has only waited for `graceMs`. The more crashes it has, the fewer other suspects run beside it, until
+ * it runs alone. So the healthy ones pass, and the guilty one is given up.
+ *
+ * Only suspects wait at the gate. New work does not, and neither does an agent that has a message.
  */
 
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 
 /** Work is given up when it has lost this many processes in a row, unless the user chose another number. */
 export const defaultMaxCrashes = 16;
+
+/** Code may end its process this long after it has come to rest, by a timer or a rejection that nobody handles. */
+export const graceMs = 1_000;
+/**
+ * Before its last chance, a suspect lets the process show that it can live without it. Processes may keep ending soon
+ * after their start for another reason: a wrong setting, or new work, which is no suspect yet.
+ */
+const lastChanceAfterMs = 10_000;
 
 const wholeProcess = 64;
 /** The part of a process that work takes, by its crashes. One crash is common, and must not slow down the recovery. */
@@ -29,7 +41,7 @@ export const isPoison = (crashes: number, maxCrashes: number = defaultMaxCrashes
   crashes > 0 && crashes >= maxCrashes;
 
 /** Returns whether work has crashed, and one more crash makes it poison. Such work always runs alone. */
-export const isLastChance = (crashes: number, maxCrashes?: number): boolean =>
+const isLastChance = (crashes: number, maxCrashes?: number): boolean =>
   crashes > 0 && isPoison(crashes + 1, maxCrashes);
 
 const shareOf = (crashes: number, maxCrashes?: number): number =>
@@ -37,6 +49,15 @@ const shareOf = (crashes: number, maxCrashes?: number): number =>
 
 /** Returns whether work must pass `Suspects.enter` before it runs. */
 export const isSuspect = (crashes: number, maxCrashes?: number): boolean => shareOf(crashes, maxCrashes) > 0;
+
+/** A suspect's place inside the gate. Dispose of it when the trial ends. */
+export interface Trial extends Disposable {
+  /**
+   * Call it when the grace begins. At its first trial, a suspect lets the next one begin now: after two restarts all work
+   * is suspect, and most of it only waits.
+   */
+  onRest(): void;
+}
 
 interface Waiter {
   readonly share: number;
@@ -53,8 +74,14 @@ export class Suspects {
     this.#clock = clock;
   }
 
-  /** Resolves when the work may begin. Dispose of the result when the work ends, or only waits. */
-  async enter(crashes: number, maxCrashes: number | undefined, signal: AbortSignal): Promise<Disposable> {
+  /** Like `enter`, but puts off a last chance. It suits work that keeps no worker from other work while it waits. */
+  async enterPatiently(crashes: number, maxCrashes: number | undefined, signal: AbortSignal): Promise<Trial> {
+    if (isLastChance(crashes, maxCrashes)) await pause(this.#clock, lastChanceAfterMs, signal);
+    return this.enter(crashes, maxCrashes, signal);
+  }
+
+  /** Resolves when the trial may begin. */
+  async enter(crashes: number, maxCrashes: number | undefined, signal: AbortSignal): Promise<Trial> {
     const { promise, resolve: admit } = Promise.withResolvers<void>();
     const waiter = { share: shareOf(crashes, maxCrashes), admit };
     let hasLeft = false;
@@ -73,6 +100,9 @@ export class Suspects {
     }
     const timer = this.#clock.after(backoffDelay(Math.max(crashes - 2, 0), firstTrialMs, longestTrialMs), leave);
     return {
+      onRest: () => {
+        if (waiter.share === 1) leave();
+      },
       [Symbol.dispose]: () => {
         timer.cancel();
         leave();

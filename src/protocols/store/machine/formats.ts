@@ -108,6 +108,7 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind === 'journal.open' || kind === 'states.peek') return format >= 8;
   if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
   if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
+  if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'tasks.add') return !('epoch' in request);

@@ -1,7 +1,8 @@
 /** A held task that may be what ends its processes. It runs only inside the gate of `client/suspects.ts`. */
 
+import { delay } from '../../../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
-import type { Store } from '../../../store/store.ts';
+import { graceMs, type Store } from '../../../store/store.ts';
 
 /** How long a suspect may keep a worker from other tasks. */
 const maxGateWaitMs = 250;
@@ -36,10 +37,12 @@ export class CrashIsolation {
     }
   }
 
-  /** Lets other suspects run while this one only waits. */
+  /** Lets other suspects run once this one has only waited for `graceMs`. */
   suspend(): Promise<void> {
     return this.#serialized(async () => {
       if (this.#permit === undefined) return;
+      await delay(this.#store.clock, graceMs, this.#over.signal);
+      if (this.#over.signal.aborted) return;
       await this.#recordBegun(false);
       this.#leave();
     });

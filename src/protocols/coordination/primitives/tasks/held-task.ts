@@ -329,7 +329,6 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
           this.#onDecision = resolve;
         });
       const command = this.#decision?.();
-      this.#isolation?.end();
       try {
         await this.#conclude(command);
       } catch (error) {
@@ -339,6 +338,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
         this.#resultError = error;
         await this.#conclude(this.#failure(error));
       } finally {
+        // The next suspect begins only now, or its crash could count against this task too.
+        this.#isolation?.end();
         this.#activity?.end();
         this.#cleanUp();
       }

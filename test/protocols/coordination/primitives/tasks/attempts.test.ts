@@ -5,6 +5,7 @@ import { QuorateError } from '../../../../../src/base/errors.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
+import { graceMs } from '../../../../../src/protocols/store/client/suspects.ts';
 import { SharedOrder, settle } from '../../../store/local-store.ts';
 
 function mesh(shared = new SharedOrder([new TasksReducer()])) {
@@ -175,12 +176,22 @@ describe('suspects', () => {
     expect(begun).toEqual(['a', 'fresh', 'b']);
   });
 
+  it('one that ends its process just after it has asked a human is blamed', async () => {
+    const { worker, kill, states, pass } = await suspects('a');
+    (await worker.queue.take())?.askHuman('Go?').catch(String);
+    await settle();
+    await pass(graceMs / 2);
+    kill(worker);
+    expect(await states()).toEqual(['failed']);
+  });
+
   it('one that waits for a human lets another run, is not blamed for it, and goes on after it', async () => {
     for (const dies of [true, false]) {
-      const { queue, worker, kill, states } = await suspects('a', 'b');
+      const { queue, worker, kill, states, pass } = await suspects('a', 'b');
       const answers: unknown[] = [];
       (await worker.queue.take())?.askHuman('Go?').then((answer) => answers.push(answer), String);
       await settle();
+      await pass(graceMs);
       const other = await worker.queue.take();
       await queue.answer('a', 'yes');
       await settle();
