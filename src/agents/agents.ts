@@ -176,8 +176,9 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * @remarks
    * Losing the validators' grant does not count as a failure.
    *
-   * With `idleMs`, it counts the processes that died in a row while the agent was awake, and the default is 16. Each
-   * time, the agent runs beside fewer such agents. At the limit, it is left asleep until its next message.
+   * With `idleMs`, it counts the processes that died in a row while the agent was at work, and the default is 16.
+   * From the second on, the agent runs beside ever fewer such agents, and a second of rest clears it. It then falls
+   * asleep, unless it has had a message. At the limit, it is left asleep until its next message.
    */
   readonly maxFailures?: number;
   /** How long the factory may take, in milliseconds. Default 30,000. */

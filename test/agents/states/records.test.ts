@@ -13,8 +13,8 @@ import { recordLeaseMs } from '../../../src/work/holds.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/store/local-store.ts';
 import { runs } from '../../simulation/seeds.ts';
 
-function scene() {
-  const shared = new SharedOrder([new StatesReducer()]);
+function scene(format?: number) {
+  const shared = new SharedOrder([new StatesReducer()], undefined, undefined, { format });
   const validator = shared.node();
   const node = (identity = createIdentity()) => {
     const store = shared.node(identity);
@@ -96,6 +96,24 @@ it('frees all records of an exited process at once, and counts crashes in a row 
   await again.release();
   expect(await a.records.take('chat/1449', 'chat', { onlyIfOrphan: true })).toEqual({ outcome: 'absent' });
   expect((await a.take('chat/1449')).crashes).toBe(0);
+});
+
+it.each([
+  [8, [1, 2, 2, 3, 1]],
+  [7, [1, 2, 3, 4, 5]],
+])('a crash counts against a suspect only during its trial, from format 8 on: format %i', async (format, counts) => {
+  const { node } = scene(format);
+  let holder = node();
+  let record = await holder.take('chat/a');
+  const found: number[] = [];
+  for (const notes of [[], [], [], ['begun'], ['begun', 'passed']] as const) {
+    for (const note of notes) await record.noteTrial(note);
+    await holder.exit();
+    holder = node();
+    record = await holder.take('chat/a', { onlyIfOrphan: true, maxCrashes: 16 });
+    found.push(record.crashes);
+  }
+  expect(found).toEqual(counts);
 });
 
 it('a stop releases all records, and leaves only unfinished ones as orphans', async () => {
