@@ -143,6 +143,19 @@ it('keeps few links among many holders, and passes changes on', { tags: ['large'
   expect(updates.length).toBeLessThanOrEqual(count * count * 6);
 });
 
+it('shows a newcomer more awareness states than its channel holds, and sends each once', async () => {
+  await using mesh = await simulateMesh({ nodes: nodesOf(2), seed: 1 });
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  for (let client = 0; client < 100; client++)
+    (await a.documents.open('plan')).awareness.setLocalState({ selection: mark('plan'), text: 'x'.repeat(30_000) });
+  await mesh.advance(1_000);
+  using sent = vi.spyOn(SimulatedChannel.prototype, 'send');
+  const { awareness } = await b.documents.open('plan');
+  await mesh.advance(3_000);
+  expect([...awareness.getStates().values()].filter((state) => 'selection' in state)).toHaveLength(100);
+  expect(sent.mock.calls.filter(([frame]) => Buffer.from(frame).includes(mark('plan')))).toHaveLength(100);
+});
+
 it('converges through a third holder when two cannot reach each other', async () => {
   await using mesh = await simulateMesh({ nodes: nodesOf(3), seed: 1 });
   const [a, , c] = mesh.nodes as [Mesh, Mesh, Mesh];

@@ -22,6 +22,8 @@ import { type Ending, SyncSession } from './session.ts';
 
 /** A link to a former neighbour stays this long. Nodes disagree briefly about who the holders are. */
 const graceMs = 5_000;
+/** Among many holders, neighbours are chosen no more often. Else each arrival in a crowd would get a link. */
+const chooseEveryMs = 200;
 /** While one peer may be sending much, the others are not asked, unless it is silent for this long. */
 const turnMs = 1_000;
 /** The further links to connected holders that a node keeps while it cannot reach some holder. */
@@ -66,6 +68,7 @@ export class Peers implements Broadcaster {
   #deliveredTo: { readonly peer: NodeId; readonly stamp: number } | undefined;
   #turn: { readonly session: SyncSession; readonly until: number } | undefined;
   #hasAnswer = false;
+  #chosenAt = Number.NEGATIVE_INFINITY;
 
   /** `reconcile` is called when it is time to decide again. */
   constructor(name: string, parts: PeersParts, reconcile: () => void) {
@@ -108,7 +111,7 @@ export class Peers implements Broadcaster {
     for (const { session } of this.#sessions.values()) {
       if (session === origin || session.peer === state.owner) continue;
       frame ??= encodeFrame(this.#name, { type: 'awareness', state });
-      session.sendState(frame);
+      session.sendState(state.client, frame);
     }
   }
 
@@ -154,15 +157,16 @@ export class Peers implements Broadcaster {
     // Keep trying the neighbours that cannot be reached, and the holders with which an exchange has failed.
     for (const peer of neighboursOf(holders.self, open)) if (isDown(peer)) linkTo(peer).wire(this.#reconcile);
     for (const peer of this.backoffs.refused()) if (this.#isUsable(peer)) wanted.add(peer);
+    const postponed = new Set(open.length > maxNeighbours ? this.#postponedOf(wanted) : []);
     // Their copies are fetched even if they close the document meanwhile.
-    for (const peer of wanted) this.#toFetch.add(peer);
+    for (const peer of wanted) if (!postponed.has(peer)) this.#toFetch.add(peer);
     for (const peer of this.#toFetch) {
       const isOver =
         this.#sessions.get(peer)?.session.hasAnswer ?? (linkTo(peer).hasJustFailed || this.#isBackingOff(peer));
       if (isOver) this.#toFetch.delete(peer);
       else wanted.add(peer);
     }
-    for (const peer of wanted) this.#join(peer);
+    for (const peer of wanted) if (!postponed.has(peer)) this.#join(peer);
     for (const entry of [...this.#sessions.values()]) {
       if (wanted.has(entry.session.peer)) entry.wantedAt = Number.POSITIVE_INFINITY;
       else if (entry.wantedAt !== undefined) entry.wantedAt = Math.min(entry.wantedAt, clock.now());
@@ -198,6 +202,19 @@ export class Peers implements Broadcaster {
 
   stop(): void {
     this.#alarm.cancel();
+  }
+
+  /** Returns the new ones of `wanted`, if it is too soon to link to them. */
+  #postponedOf(wanted: ReadonlySet<NodeId>): NodeId[] {
+    const now = this.#parts.clock.now();
+    const newOnes = [...wanted].filter((peer) => !this.#sessions.has(peer) && !this.#toFetch.has(peer));
+    if (newOnes.length === 0) return [];
+    if (now >= this.#chosenAt + chooseEveryMs) {
+      this.#chosenAt = now;
+      return [];
+    }
+    this.#alarm.setBy(this.#chosenAt + chooseEveryMs);
+    return newOnes;
   }
 
   #isBackingOff(peer: NodeId): boolean {

@@ -15,6 +15,10 @@ export class Presence {
     for (const { state } of this.#states.values()) yield state;
   }
 
+  clients(): Iterable<number> {
+    return this.#states.keys();
+  }
+
   of(client: number): ClientState | undefined {
     return this.#states.get(client)?.state;
   }

@@ -45,6 +45,8 @@ export class SyncSession {
   #vector: Uint8Array | undefined;
   /** The updates that wait behind an answer. Undefined if they became too many. */
   #backlog: { readonly frames: Uint8Array[]; bytes: number } | undefined;
+  /** The clients whose states wait for room on the channel. Undefined until the first answer is sent. */
+  #statesOwed: Set<number> | undefined;
   #pingsWanted = 0;
   #pingsSent = 0;
   #pongs = 0;
@@ -118,15 +120,14 @@ export class SyncSession {
     }
   }
 
-  /** Returns false if there is no room. The peer then gets all states when there is. */
-  sendState(frame: Uint8Array): boolean {
+  /** Before the first answer nothing is sent: all states follow that. */
+  sendState(client: number, frame: Uint8Array): void {
+    if (this.#statesOwed === undefined) return;
     const { wire } = this.#parts;
     if (wire.isCongested) {
+      this.#statesOwed.add(client);
       wire.onDrain(this.#sendStates);
-      return false;
-    }
-    wire.send(frame);
-    return true;
+    } else wire.send(frame);
   }
 
   leave(reason: LeaveReason): void {
@@ -239,6 +240,7 @@ export class SyncSession {
       if (this.#hasEnded) return;
       const backlog = this.#backlog;
       this.#backlog = undefined;
+      this.#statesOwed ??= new Set((this.#loaded as LoadedDocument).presence.clients());
       this.#sendStates();
       if (this.#vector !== undefined) this.#answerIfDue();
       else if (backlog === undefined) this.#fallSilent();
@@ -251,10 +253,16 @@ export class SyncSession {
   };
 
   readonly #sendStates = (): void => {
-    if (this.#hasEnded) return;
-    for (const state of this.#loaded?.presence.all() ?? []) {
-      if (state.owner === this.peer) continue;
-      if (!this.sendState(encodeFrame(this.#parts.name, { type: 'awareness', state }))) return;
+    if (this.#hasEnded || this.#statesOwed === undefined) return;
+    const { wire } = this.#parts;
+    for (const client of this.#statesOwed) {
+      if (wire.isCongested) {
+        wire.onDrain(this.#sendStates);
+        return;
+      }
+      this.#statesOwed.delete(client);
+      const state = this.#loaded?.presence.of(client);
+      if (state !== undefined && state.owner !== this.peer) this.#send({ type: 'awareness', state });
     }
   };
 
