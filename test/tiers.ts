@@ -45,7 +45,8 @@ export const pinned = {
     'test/deprecated/released-surface.test.ts',
     'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',
-    'test/simulation/{whole-mesh,pbft/simulation}.test.ts',
+    'test/simulation/{whole-mesh,pbft/simulation,agents/deploys}.test.ts',
+    'test/work/workflows/changed-code.test.ts',
   ],
 };
 

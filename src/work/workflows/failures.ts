@@ -81,7 +81,7 @@ export interface SuspectStep {
 export function endsItsProcesses(id: string, crashes: number, step: SuspectStep | undefined): QuorateError {
   const [call, was] = step === undefined ? [0, ''] : [step.call + 1, step.name];
   const place = step === undefined ? 'its own code, outside of any step' : `its step ${call}, '${was}'`;
-  const text = `${crashes} processes in a row exited, ran out of memory or stopped answering while they worked on ${place}. Find the cause in their logs, fix it, and start the run again with 'rerun'.`;
+  const text = `${crashes} processes in a row exited, were killed, ran out of memory or stopped answering while they worked on ${place}. A restart without mesh.stop(), as under node --watch, counts too. Find the cause in their logs, fix it, and go on with 'resume' or 'rerun'.`;
   return new QuorateError('WORKFLOW_FAILED', text, { id, reason: 'crashes', losses: crashes, call, was });
 }
 

@@ -22,8 +22,8 @@ import type { StepsOptions, WorkflowStep } from './step.ts';
  * and runs whose workflow no process defines, are only on disk.
  *
  * A run fails once 16 processes in a row have died while executing it. Its error names the step, and has
- * `data.reason: 'crashes'`. Waiting and graceful stops do not count. Your process manager must restart crashed
- * processes and end hung ones, because it is the next process that fails the run.
+ * `data.reason: 'crashes'`. Graceful stops do not count, nor does a crash after the run has waited for a second. Your
+ * process manager must restart crashed processes and end hung ones, because it is the next process that fails the run.
  *
  * When the storage is full, `start` and `signal` reject with `LIMIT_EXCEEDED`, and open runs continue on a reserve. If
  * that is used up too, they become `stuck`, and `approve`, `pause` and `resume` reject. Cancelling, undoing and
