@@ -17,6 +17,7 @@ const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
 /** The files below src that may know, and what they know. */
 const allowed = {
   'agents/documents/store.ts': 'rows that only format 7 writes',
+  'agents/memory.ts': 'states that do not say which fields were removed',
   'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds',
   'control/directory.ts': 'where earlier commands look for the socket',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',

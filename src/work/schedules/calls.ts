@@ -177,11 +177,11 @@ export class AgentCaller {
   async #hasten(deploy: Deploy): Promise<void> {
     const { store, coordination } = this.#parts;
     const queue = this.#queue;
-    let isDone = false;
     try {
-      isDone = await hasten(store, { queue, tasks: coordination.tasks(queue) }, deploy, this.#stopping.signal);
-    } finally {
-      if (!isDone) this.#deploys = [ofAnyAgent];
+      await hasten(store, { queue, tasks: coordination.tasks(queue) }, deploy, this.#stopping.signal);
+    } catch (error) {
+      this.#deploys = [ofAnyAgent];
+      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
     }
   }
 

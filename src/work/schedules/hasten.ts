@@ -8,8 +8,6 @@ import { accepted } from './commands.ts';
 /** Tells whether a deploy may have changed the code of an agent. */
 export type Deploy = (agent: string) => boolean;
 
-/** The first format with `tasks.hasten`. */
-const format = 8;
 /** After this many failures, a pause lasts half a minute or more. Shorter ones end soon enough. */
 const slowFailures = 6;
 /** The calls are released in portions, so that thousands of agents do not wake at once. */
@@ -18,14 +16,13 @@ const portionMs = 100;
 
 const calledAgent = v.object({ agent: v.string() });
 
-/** Resolves with false if the validators cannot do this yet. */
+/** Rejects with `WRONG_VERSION` if the validators cannot do this yet. */
 export async function hasten(
   { client, clock }: Store,
   { queue, tasks }: { readonly queue: string; readonly tasks: Pick<Tasks, 'list'> },
   deploy: Deploy,
   signal: AbortSignal,
-): Promise<boolean> {
-  if (!(await client.hasFormat(format, { signal }))) return false;
+): Promise<void> {
   const keys: string[] = [];
   const release = (): Promise<unknown> =>
     Promise.all(
@@ -41,5 +38,4 @@ export async function hasten(
     await pause(clock, portionMs, signal);
   }
   await release();
-  return true;
 }

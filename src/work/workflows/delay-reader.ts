@@ -1,10 +1,11 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 import { agentOfRun } from '../../base/access/owned-ids.ts';
+import { ignoring } from '../../base/catching.ts';
 import type { ReadOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, parseReply } from '../../protocols/store/store.ts';
 import * as delays from './delays.ts';
 import { decoded, failureIn, stuckError } from './failures.ts';
-import { type Activity, activitiesSchema, activityFormat } from './journal/activity.ts';
+import { type Activity, activitiesSchema } from './journal/activity.ts';
 import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from './journal/commands.ts';
 import { isApproval } from './journal/questions.ts';
 import { accepted } from './journal/refusals.ts';
@@ -122,10 +123,11 @@ export class DelayReader {
 
   async #activities(ids: readonly string[]): Promise<Activity[]> {
     const all: Activity[] = [];
-    if (!(await this.#once('format', () => this.#client.hasFormat(activityFormat, this.#options)))) return all;
     while (all.length < ids.length) {
       const query = { kind: 'journal.activity', ids: ids.slice(all.length, all.length + maxActivities) };
-      all.push(...parseReply(activitiesSchema, await this.#query(query)));
+      const reply = await this.#query(query).catch(ignoring('WRONG_VERSION'));
+      if (reply === undefined) break;
+      all.push(...parseReply(activitiesSchema, reply));
     }
     return all;
   }

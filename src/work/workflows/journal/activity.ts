@@ -4,9 +4,6 @@ import { bytes, integer, type RowReader } from '../../../protocols/store/declare
 import { findRun, isHalted, type Run, readRun, stateOf } from './run.ts';
 import { children, entries, open, part } from './tables.ts';
 
-/** The first format with `journal.activity`. */
-export const activityFormat = 8;
-
 const activitySchema = v.object({
   /** The latest `retrying` note of an open step. */
   retry: v.optional(v.object({ name: v.string(), tries: integer, at: v.number(), error: v.optional(bytes()) })),
