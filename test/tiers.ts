@@ -46,7 +46,6 @@ export const pinned = {
     'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',
     'test/simulation/{whole-mesh,pbft/simulation,agents/deploys}.test.ts',
-    'test/work/workflows/changed-code.test.ts',
   ],
 };
 
