@@ -53,8 +53,7 @@ export interface Flow {
    * it is `stuck` until that code is back. Delete the line and the old path once no open run needs them: `quorate check`
    * tells you. Recording the answer costs one commit.
    *
-   * A workflow without `namedKeys` also gets false if its process died right at this line, because the old path may
-   * have begun.
+   * A run also gets false if its process was lost right at this line, because the old path may have begun.
    *
    * Its type is `(name: string) => boolean`. Your own `Flow`, such as a test double, may leave it out.
    *

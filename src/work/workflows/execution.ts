@@ -30,6 +30,7 @@ import {
   decoded,
   encodeFailure,
   endsItsProcesses,
+  failureIn,
   notAwaited,
   notOwner,
   type StuckReason,
@@ -66,6 +67,8 @@ export interface ExecutionParts
 
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
 export const defaultStallMs = 30_000;
+
+const maxThrownLength = 300;
 
 const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
 
@@ -306,9 +309,8 @@ export class Execution implements RunControl {
 
   patched(name: string): boolean {
     this.assertOutsideOfSteps('patched');
-    // A step of the old path may have begun unrecorded, and the new path would give its position to another.
-    const mayMoveKeys = !this.#parts.hasNamedKeys && this.#replay.wasLostAfter(this.#lastOutcome);
-    return this.#replay.patched(name, this.calls.ahead.size > 0 || mayMoveKeys);
+    // A lost owner may have begun a step of the old path unrecorded. Before one of the new path, it stores the patch.
+    return this.#replay.patched(name, this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#lastOutcome));
   }
 
   /** Stores the patches that the code has just taken, together with the first call of their new path. */
@@ -424,8 +426,10 @@ export class Execution implements RunControl {
 
   #refuseNext(): void {
     const next = this.#journal.entries[this.delivered];
-    if (next !== undefined && this.#next() === undefined)
-      this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '' });
+    if (next === undefined || this.#next() !== undefined) return;
+    const end = this.#end;
+    const threw = end?.kind === 'failing' && { threw: failureIn(end.value).message.slice(0, maxThrownLength) };
+    this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '', ...threw });
   }
 
   async #react(): Promise<void> {

@@ -39,6 +39,8 @@ export interface StuckReason {
   readonly is?: string | undefined;
   /** The call has the same name in the code, but asks another question. */
   readonly asksOther?: true;
+  /** The message of what the code threw before it made this call. */
+  readonly threw?: string;
   /** A patch that the run has taken, and that the code does not ask for. */
   readonly patch?: string;
   /** The crash count of this call. It is read from stored journals, and never written. */
@@ -204,7 +206,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
 }
 
 export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
-  const { call, was, is, asksOther, patch, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
+  const { call, was, is, asksOther, threw, patch, losses, cause } = { ...(reason as object) } as Partial<StuckReason>;
   if (cause !== undefined) {
     const { what, message } = { ...cause };
     const place = call === 0 ? 'its result' : `its step ${call}, '${was}',`;
@@ -223,9 +225,10 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back, and the run goes on. Or cancel it.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
   }
-  const other = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
+  const missing = threw === undefined ? 'has no such step any more' : `throws before it (${threw})`;
+  const other = `the code ${is === undefined ? missing : `has '${is}' there`}`;
   const now = asksOther ? 'the code asks another question there' : other;
-  const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. ${remedy({ was, is, asksOther, patch })} The run then goes on by itself.`;
+  const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. ${remedy({ was, is, asksOther, threw, patch })} The run then goes on by itself.`;
   const data = { id, workflow, call, was, is, ...(patch !== undefined && { patch }) };
   return new QuorateError('DEFINITION_CONFLICT', text, data);
 }
@@ -235,9 +238,11 @@ function remedy({
   was = '',
   is,
   asksOther,
+  threw,
   patch,
 }: { [Name in keyof StuckReason]?: StuckReason[Name] | undefined }): string {
   if (patch !== undefined) return `It has taken the patch '${patch}', which this code lacks. Deploy code that has it.`;
+  if (threw !== undefined) return 'Deploy code that can use the results of its earlier steps.';
   const guard = (name: string): string => `flow.patched(${quoted(name.replace(/^(approval|event|run) /, ''))})`;
   if (asksOther) return `Keep the question that was shown, as in: ${guard(`${was} reworded`)} ? NEW : OLD.`;
   if (is === undefined) return `Keep the step for open runs, as in: if (!${guard(`${was} removed`)}) OLD.`;

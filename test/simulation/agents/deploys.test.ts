@@ -169,6 +169,16 @@ async function simulate(seed: number, isCareful: boolean) {
     const stored = Object.entries((await keeper.agents.inspect(agent))?.state ?? {});
     expect(Object.fromEntries(stored.filter(([, count]) => count !== 0)), agent).toEqual(fields);
   }
+  // A step that a patch has renamed has its effect under one name.
+  for (const { lines } of isCareful ? programs : []) {
+    for (const [at, { name, when }] of lines.entries()) {
+      const old = lines[at + 1];
+      const isRenamed =
+        when.some(([patch]) => patch === name) && old?.when.some(([patch, is]) => patch === name && !is);
+      for (const [, { id }] of isRenamed ? runs : [])
+        if (keys.has(`${id} ${name}`) && keys.has(`${id} ${old?.name}`)) faults.push(`${id} ran both paths of ${name}`);
+    }
+  }
   expect([...keys].filter(([, seen]) => seen.size > 1)).toEqual([]);
   expect(faults).toEqual([]);
   return counts;

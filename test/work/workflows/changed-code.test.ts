@@ -57,8 +57,8 @@ describe('a patch', () => {
 
   it.each([
     [false, ['charge a/1', 'charge a/1']],
-    [true, ['charge a/charge.0', 'screen a/screen.0', 'charge a/charge.0']],
-  ])('leaves a step that began unrecorded its key (namedKeys: %s)', async (namedKeys, expected) => {
+    [true, ['charge a/charge.0', 'charge a/charge.0']],
+  ])('does not apply where a step may have begun unrecorded (namedKeys: %s)', async (namedKeys, expected) => {
     const scene = new Scene();
     const { seen, hanging, code } = order(scene);
     await scene.deploy(code('never'), { namedKeys });
@@ -137,6 +137,23 @@ describe('a replay that differs has no effect', () => {
     await scene.pass(100);
     expect(await run.status()).toMatchObject({ state: 'stuck', waitsFor: [] });
     expect(seen).toEqual(['charge a/0', 'mail a/1']);
+  });
+
+  it('if the code throws at an old result, and says so', async () => {
+    const scene = new Scene();
+    const work = (use: (found: object) => unknown) => ({
+      async work(flow: Flow) {
+        use(await flow.step('find', () => ({})));
+        await flow.event('go');
+      },
+    });
+    await scene.deploy(work(String));
+    const run = await scene.client.start('work');
+    await scene.pass(100);
+    await scene.deploy(work((found) => Object(found).user.id));
+    expect(`${await scene.resultOf(run)}`).toContain(
+      "throws before it (Cannot read properties of undefined (reading 'id'))",
+    );
   });
 
   it('if the code returns without a step that is being retried', async () => {
