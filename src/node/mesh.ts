@@ -257,5 +257,6 @@ async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
   const ended = new Promise<QuorateError | undefined>((resolve) => {
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
   });
-  return { ended, stepDown: () => node.stepDown(), stop: () => node.stop() };
+  const stuckWork = () => node.health().findings.filter(({ check }) => check === 'runs' || check === 'alarms');
+  return { ended, stuckWork, stepDown: () => node.stepDown(), stop: () => node.stop() };
 }

@@ -145,7 +145,8 @@ function standBy<Custom>(
     const own = coordination.status();
     return { ...own, failure: own.failure ?? standby.failure };
   };
-  return { ...parts, coordination: { ...coordination, status } };
+  const stuckWork = () => [...parts.stuckWork(), ...standby.stuckWork()];
+  return { ...parts, coordination: { ...coordination, status }, stuckWork };
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import { type Clock, delay, pause } from '../../base/runtime/clock.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { isFree, type Site } from './site.ts';
@@ -24,6 +25,8 @@ const sureTurns = 10;
 export interface SecondNode {
   /** Resolves with the reason when the node has stopped or its validator has failed. */
   readonly ended: Promise<QuorateError | undefined>;
+  /** What only a validator knows of the work: the runs that cannot go on, and the alarms that fail. */
+  stuckWork(): readonly Finding[];
   /** Hands the validator role over to other nodes. */
   stepDown(): Promise<void>;
   stop(): Promise<void>;
@@ -49,6 +52,7 @@ export class StandbyValidator {
   #wake = new AbortController();
   #eager = 0;
   #failure: string | undefined;
+  #node: SecondNode | undefined;
 
   constructor(parts: StandbyParts) {
     this.#parts = parts;
@@ -70,6 +74,11 @@ export class StandbyValidator {
   /** Why this machine's validator is not running although the validator's directory is free. Undefined if it is running. */
   get failure(): string | undefined {
     return this.#failure;
+  }
+
+  /** Nobody asks the second node for its health, so the application's node reports this. */
+  stuckWork(): readonly Finding[] {
+    return this.#node?.stuckWork() ?? [];
   }
 
   async #run(): Promise<void> {
@@ -123,6 +132,7 @@ export class StandbyValidator {
   /** Runs the node until this process stops, another node wants the validator's directory, or the node ends. Returns any failure. */
   async #runNode(node: SecondNode): Promise<QuorateError | undefined> {
     const over = new AbortController();
+    this.#node = node;
     try {
       const failure = await Promise.race([
         node.ended,
@@ -131,6 +141,7 @@ export class StandbyValidator {
       if (this.#stop.signal.aborted && (await this.#parts.site.isLast())) await node.stepDown();
       return failure;
     } finally {
+      this.#node = undefined;
       over.abort();
       await node.stop();
     }

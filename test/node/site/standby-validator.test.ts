@@ -104,6 +104,7 @@ it('stops its node also when it cannot find out whether others are there', async
   const calls: string[] = [];
   const node: SecondNode = {
     ended: new Promise(() => undefined),
+    stuckWork: () => [],
     stepDown: async () => void calls.push('gives up'),
     stop: async () => void calls.push('stops'),
   };
