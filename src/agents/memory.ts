@@ -158,7 +158,7 @@ export class Memory {
   /** Freezes the state, so that only drafts can be changed from now on. */
   seal(): void {
     if (this.#saving.size === 0) this.#changes.clear();
-    this.#sealed ??= this.#encode(freezeAll(this.#state));
+    this.#sealed ??= this.#encode(freezeAll(this.#state, this.isStrict));
   }
 
   /** Stores a state that was migrated, so that older code cannot take over a run of this code. */
@@ -185,7 +185,7 @@ export class Memory {
       this.#sealed = state;
       this.#changes.clear();
       this.#listParts?.stored.onStored(changes, lists);
-      if (!isSame) this.#state = freezeAll(readVersioned(decodeStored(state)).state as object);
+      if (!isSame) this.#state = freezeAll(readVersioned(decodeStored(state)).state as object, this.isStrict);
     };
     return (ends) => (this.record as FencedStore).write(() => ({ state, lists, ends, onStored }));
   }
@@ -218,7 +218,8 @@ export class Memory {
       return draft.state ?? this.#copyFor(draft);
     }
     if (draft.state === undefined) return this.#state as object;
-    if (!copiesForSteps.has(step)) copiesForSteps.set(step, freezeAll(copyPayload(draft.state) as object));
+    if (!copiesForSteps.has(step))
+      copiesForSteps.set(step, freezeAll(copyPayload(draft.state) as object, this.isStrict));
     return copiesForSteps.get(step) as object;
   }
 

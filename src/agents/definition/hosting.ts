@@ -87,9 +87,10 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
   const handler: Record<string | symbol, MethodHandler> = {};
   for (const [name, action] of Object.entries(defined.actions)) {
-    handler[name] = durable((flow, message) =>
-      action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message),
-    );
+    handler[name] = durable((flow, message) => {
+      if (action.length < 2 && 'idempotencyKey' in Object(message)) throw optionsAsMessage(name);
+      return action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
+    });
   }
   const listing = readOnly(alarms, id);
   for (const [name, query] of Object.entries(defined.queries)) {
@@ -110,6 +111,11 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
   return handler;
+}
+
+function optionsAsMessage(action: string): QuorateError {
+  const text = `'${action}' requires no message, and got options in its place. Write ${action}(undefined, { idempotencyKey }).`;
+  return new QuorateError('INVALID_ARGUMENT', text, { reason: 'extra-argument' });
 }
 
 /** A replay must not set an alarm again: that would move it, or bring back one that has rung. */

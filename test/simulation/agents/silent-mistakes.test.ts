@@ -134,6 +134,22 @@ describe('a change that would be lost', () => {
       await expect(query()).rejects.toThrow(/query only reads.*to actions/);
   });
 
+  it('fails a query that changes a date, which an action may', async () => {
+    const timer = defineAgent({
+      name: 'timer',
+      state: { due: new Date(0) },
+      actions: { postpone: ({ state }) => void state.due.setTime(+state.due + 5) },
+      queries: { reset: ({ state }) => state.due.setUTCDate(2), due: ({ state }) => state.due },
+    });
+    const ada = (await start()).agents.host(timer).get('a');
+    for (let round = 0; round < 2; round++) {
+      await expect(ada.reset()).rejects.toThrow(/query only reads/);
+      await ada.postpone();
+    }
+    expect(await ada.due()).toEqual(new Date(10));
+    await expect(loosely(ada.postpone)({ idempotencyKey: 'k' })).rejects.toThrow('postpone(undefined, {');
+  });
+
   it('fails a step, however it reaches the state', async () => {
     const stepper = defineAgent({
       name: 'stepper',
