@@ -1,6 +1,6 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { Command, CommanderError } from 'commander';
+import { Command, CommanderError, Help } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
@@ -142,7 +142,12 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   );
   finish(program.commands);
   // Bare names leave room for a whole sentence. The groups have already inherited the other setting.
-  program.configureHelp({ ...wrapping, subcommandTerm: (command) => command.name() });
+  program.configureHelp({
+    ...wrapping,
+    subcommandTerm: (command) => command.name(),
+    // The list of commands fits a screen only without the blank line after the usage.
+    formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replace('\n\n', '\n'),
+  });
   return program;
 }
 

@@ -55,6 +55,13 @@ it.each(['mesh', 'backup'])('names what would break in a %s with its patch, and 
   expect([effects, await refund.history()]).toEqual(before);
 });
 
+it('fails if the code has none of the open runs', async () => {
+  expect(await run('check', module('renamed'))).toMatchObject({
+    code: exitCodes.failure,
+    out: expect.stringMatching(/Not checked: .*account\.refund.*\n.*is this the right module\?/),
+  });
+});
+
 it('names a state that cannot be migrated, a removed action and a version that is given up', async () => {
   const actions = { topUp: () => undefined };
   const migrate = () => {

@@ -13,8 +13,8 @@ import { typesOf } from '../releases/surface/types.ts';
 
 /** One object that is both a promise and iterable. The comparison knows only alternatives; see deprecated.test.ts. */
 const entries = '@StrongMap .entries ()';
-/** It is optional and `any`, which the record cannot express: one program may omit it, and another may call it. */
-const replay = '@Flow .replay';
+/** These are optional and `any`, which the record cannot express: one program may omit them, and another may call them. */
+const ofFlows = ['@Flow .replay', '@Flow .patched'];
 
 /** The differences that stay. CHANGELOG.md or docs/contributing/compatibility.md names each that shows. */
 const accepted: Readonly<Record<string, readonly string[]>> = {
@@ -34,9 +34,9 @@ const accepted: Readonly<Record<string, readonly string[]>> = {
     'quorate/conformance type:ProposalSubject',
   ],
   bfe389bf: [entries],
-  ca58568b: [replay],
+  ca58568b: ofFlows,
   '40d65591': [
-    replay,
+    ...ofFlows,
     // Only `durable` can make the argument of a `DurableRunner`.
     '@Steps .answer',
     '@Steps .isEarlierTurn',

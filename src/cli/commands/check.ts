@@ -21,8 +21,8 @@ const progressMs = 1_000;
 
 export const check = command({
   name: 'check',
-  summary: 'replay the open calls and runs against new code, before a deploy',
-  help: '\nIt runs no step and writes nothing. It exits with 1 if anything would break.',
+  summary: 'replay open calls and runs against new code, before a deploy',
+  help: '\nIt runs no step and writes nothing. It exits with 1 if anything would break,\nor if the code has none of the open runs.',
   input: {
     modules: argument(
       '<module...>',
@@ -45,7 +45,7 @@ export const check = command({
       : asFile(backup, context, (file) => checkDeploy({ backup: file, machines, ...keyIn(keyFile) }, code, options)));
     const { runs, states, broken, skipped } = report;
     terminal.out(`${json ? toJson({ runs, states, broken, skipped }) : summaryOf(report)}\n`);
-    return broken === 0 ? exitCodes.ok : exitCodes.failure;
+    return broken === 0 && !missesAll(report) ? exitCodes.ok : exitCodes.failure;
   },
 });
 
@@ -93,6 +93,10 @@ function printing({ terminal, json }: CommandContext): DeployCheckOptions {
 const counted = ({ runs, states }: DeployProgress): string =>
   `Checked ${plural(runs, 'open run')} and ${plural(states, 'stored state')}`;
 
+/** Other programs may have the code of some runs. If this one has that of none, it is the wrong module, or renames them. */
+const missesAll = ({ runs, states, skipped }: DeployReport): boolean =>
+  runs + states === 0 && Object.keys(skipped).length > 0;
+
 function summaryOf(report: DeployReport): string {
   const { broken, skipped } = report;
   const others = Object.entries(skipped).map(([name, count]) => `${name} (${count})`);
@@ -100,5 +104,6 @@ function summaryOf(report: DeployReport): string {
     others.length === 0
       ? []
       : [`! Not checked: ${others.join(', ')}. This code lacks them, or calls agents outside of steps.`];
-  return [...lines, `${counted(report)}: ${broken === 0 ? 'all fit this code' : `${broken} would break`}.`].join('\n');
+  const fitting = missesAll(report) ? 'is this the right module?' : 'all fit this code.';
+  return [...lines, `${counted(report)}: ${broken === 0 ? fitting : `${broken} would break.`}`].join('\n');
 }

@@ -21,9 +21,13 @@ test.each(['skip', 'queue'] as const)(
     expect(await stalled()).toEqual([]);
 
     await sim.advance(600_000);
-    const problem = { code: 'TIMED_OUT', message: expect.stringContaining(`quorate workflows cancel '${id}'`) };
+    const problemText = `quorate workflows cancel '${id}'`;
+    const problem = { code: 'TIMED_OUT', message: expect.stringContaining(problemText) };
     expect(await stalled()).toMatchObject([{ name: 'nightly', state: 'stalled', problem }]);
-    expect(warnings.filter((text) => text.includes('nightly'))).toEqual([expect.stringContaining(id)]);
+    expect(warnings.filter((text) => text.includes('nightly'))).toEqual([
+      expect.stringContaining(`Run '${id}' cannot go on. No live node defines workflow 'reprot'`),
+      expect.stringContaining(problemText),
+    ]);
 
     expect(runs).toBe(0);
     await workflows.get(id).cancel();
