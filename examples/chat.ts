@@ -22,7 +22,7 @@ async function startServer(): Promise<string> {
     if (server.kill()) await once(server, 'exit');
   });
   for await (const line of createInterface(server.stdout)) {
-    const [url] = /http:\S+/.exec(line) ?? [];
+    const [, url] = /^Open (\S+)/.exec(line) ?? [];
     if (url !== undefined) return url;
   }
   throw new Error(`Process ${server.pid} ended before it had joined the mesh.`);

@@ -1,6 +1,6 @@
 /** Runs before each test file is loaded. */
 import fc from 'fast-check';
-import { afterEach, aroundAll } from 'vitest';
+import { afterEach, aroundAll, vi } from 'vitest';
 import { endings } from './after-every-test.ts';
 import { processorSeconds } from './processor-time.ts';
 import { propertySeed } from './simulation/seeds.ts';
@@ -18,6 +18,7 @@ const beforeImports = processorSeconds();
 // biome-ignore lint/correctness/noEmptyPattern: vitest reads the names of fixtures from this pattern.
 aroundAll(async (run, {}, file) => {
   await run();
+  vi.unstubAllEnvs(); // The next file shares this worker.
   file.meta.cpu = processorSeconds() - beforeImports;
 });
 
