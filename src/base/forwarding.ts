@@ -7,7 +7,7 @@ export const durableCode: unique symbol = Symbol.for('quorate.durable');
 
 /**
  * An adapter sets this in its definition of an agent if released programs run their callbacks inside its actions. Their
- * mistakes are then logged, and are no errors.
+ * mistakes are then logged, and do not fail the call.
  */
 export const lenient: unique symbol = Symbol.for('quorate.lenient');
 

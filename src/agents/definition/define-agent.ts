@@ -99,7 +99,7 @@ function problemOfState(state: unknown): string | undefined {
     return undefined;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    return `cannot be stored (${error.message}) What is no data belongs in local`;
+    return `cannot be stored (${error.message}) Keep anything other than data in local`;
   }
 }
 
@@ -108,7 +108,7 @@ interface Named extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients'>
 }
 
 function problemsOfMethods({ actions, queries, clients = [], methods }: Named): Problems {
-  // A group that is no object has its own problem, and its names are unknown.
+  // A group that is not an object has its own problem, and its names are unknown.
   if (actions === undefined || queries === undefined) return {};
   const problems: Problems = {};
   for (const [group, all] of Object.entries({ actions, queries })) {

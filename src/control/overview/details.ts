@@ -26,7 +26,7 @@ export interface RunPage {
   readonly continued: number;
   /** Why the run is stuck or waits for a node, or why it has failed. */
   readonly trouble: readonly string[];
-  /** Why it makes no progress, if that is no trouble and `waits` does not say it. */
+  /** Why it makes no progress, if the reason is harmless and `waits` does not give it. */
   readonly delay?: string | undefined;
   readonly waits: readonly RunWait[];
   readonly acts: readonly Action[];

@@ -1,5 +1,5 @@
 /**
- * Decides who may use the dashboard: whoever sends its token, or whom the application's own check admits.
+ * Decides who may use the dashboard: users who send its token, or who pass the application's own check.
  *
  * A browser never sends the token by itself, so other sites cannot use it. But it does send a cookie, and a check may
  * trust a whole network. So the check counts only for the dashboard's own page, which rules out CSRF and DNS rebinding.

@@ -1,6 +1,6 @@
 /**
  * Answers the requests of the dashboard. The files of its page are public, and hold no data. `/ask` runs an operation
- * for whoever is admitted, and streams each reply as a server-sent event.
+ * for an admitted user, and streams each reply as a server-sent event.
  */
 
 import * as v from 'valibot';

@@ -20,7 +20,7 @@ export interface DashboardHandlerOptions {
   /** Where browsers reach your server, such as `https://app.example`. */
   readonly origin?: string | undefined;
   /**
-   * Whether the page may approve, retry, pause and cancel. Whoever gets in can then do all that the command line can.
+   * Whether the page may approve, retry, pause and cancel. Any admitted user can then do all that the command line can.
    * Default false.
    */
   readonly changes?: boolean | undefined;

@@ -225,7 +225,7 @@ export class AgentCaller {
         reply === runIdOf(agent, method?.replace(/\.start$/, '') ?? '', senderOfAlarm(task.key));
       if (isRun) await followCall(this.#parts.store.client, task.key, reply);
     } catch (error) {
-      // The former code may have caused this failure.
+      // The replaced code may have caused this failure.
       if (called.missed !== undefined) this.onDeploy(called.missed);
       if (isAlarm && !signal.aborted) await this.#failAlarm(task, { agent, method, lastThrow }, error);
       else if (isQuorateError(error, 'HANDLER_FAILED')) await task.fail(error, { retry: false });

@@ -1,4 +1,4 @@
-/** Cuts short the pauses of calls that have failed, because the code that they call may have been mended. */
+/** Cuts short the pauses of calls that have failed, because the code that they call may have been fixed. */
 import * as v from 'valibot';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Tasks } from '../../protocols/coordination/primitives/tasks/tasks.ts';

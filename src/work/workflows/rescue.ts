@@ -1,6 +1,6 @@
 /**
- * Resumes the stuck runs that this process has fitting code for. That mends a deploy once its fix arrives, and lets old and
- * new code run side by side: a run that one host cannot continue moves to a host that can.
+ * Resumes the stuck runs that match the code of this process. So they go on when a fix is deployed, and old and new
+ * code can run side by side: a run that one host cannot continue moves to a host that can.
  */
 
 import { ignoring, reportUnless } from '../../base/catching.ts';

@@ -120,7 +120,7 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
       } catch (error) {
         const hasFailed = isQuorateError(error, 'NOT_PERMITTED') && error.data['state'] === 'failed';
         if (hasFailed && (await hasCrashed(parts, id, options))) await rerun(parts, id, { ...options, id }, true);
-        // The code that mends a stuck run also resumes it, so the run may have ended before this call.
+        // A deploy of matching code resumes a stuck run, so the run may have ended before this call.
         else if (!isQuorateError(error, 'NOT_PERMITTED') || !(await wasResumed(parts, id, options))) throw error;
       }
     },

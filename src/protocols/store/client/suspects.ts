@@ -22,7 +22,7 @@ export const defaultMaxCrashes = 16;
 export const graceMs = 1_000;
 /**
  * Before its last chance, a suspect lets the process show that it can live without it. Processes may keep ending soon
- * after their start for another reason: a wrong setting, or new work, which is no suspect yet.
+ * after their start for another reason: a wrong setting, or new work, which is not a suspect yet.
  */
 const lastChanceAfterMs = 10_000;
 
