@@ -1,5 +1,22 @@
 # Restores the mesh of kubernetes.yaml from its archive, into a new volume for the first pod.
-# Follow the steps in docs/operations/deploy.md: the pods must be stopped, and their volumes gone.
+# Give it your image, command and volume size.
+#
+# THESE STEPS DELETE THE MESH'S VOLUMES, so first check the archive with: quorate restore --from URL --verify
+#
+#   kubectl scale statefulset quorate --replicas=0
+#   kubectl wait --for=delete pod -l app=quorate --timeout=5m
+#   kubectl delete pvc -l app=quorate
+#   kubectl apply -f kubernetes-restore.yaml
+#   kubectl wait --for=condition=complete job/quorate-restore --timeout=10m
+#   kubectl logs job/quorate-restore
+#
+# Go on only if the log reports the restore that you wanted. Start the first pod alone, or the two empty ones may form
+# a new mesh:
+#
+#   kubectl delete job quorate-restore
+#   kubectl scale statefulset quorate --replicas=1
+#   kubectl rollout status statefulset quorate
+#   kubectl scale statefulset quorate --replicas=3
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

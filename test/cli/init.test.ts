@@ -37,6 +37,7 @@ it.each(['chat', 'worker', 'python'])(
     expect(Object.keys(dependencies)).toEqual(expect.arrayContaining(imported));
     // Node.js 22 has no `using`.
     expect(all).not.toMatch(/my-app|shared\/|^\s*(await )?using /m);
+    expect(files.get('README.md')).toMatch(/^# shop\n.*\n\n## Look after it\n/s);
     expect(files.get('.gitignore')).toMatch(/^\.env$/m);
     expect(files.get('.env')).toMatch(/^MODEL_KEY=$/m);
   },

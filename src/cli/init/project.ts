@@ -21,18 +21,20 @@ export function projectName(folder: string): string {
   return /^(quorate|default|\d+)$/.test(name) ? `${name}-app` : name;
 }
 
-/** Returns the text of each file by its path, except for the tarball. */
+/** Returns the text of each file by its path, except for the tarball. A shared file continues the template's own. */
 export function projectFiles(template: string, name: string): Map<string, string> {
   const files = new Map<string, string>();
+  const append = (path: string, text: string) =>
+    files.set(path, files.has(path) ? `${files.get(path)}\n${text}` : text);
   function add(from: string, prefix: string): void {
     for (const entry of readdirSync(from, { withFileTypes: true })) {
       if (/^(\.|__pycache__$)/.test(entry.name)) continue; // What tools leave in a clone.
       const [source, path] = [join(from, entry.name), prefix + (realNames[entry.name] ?? entry.name)];
       if (entry.isDirectory()) add(source, `${path}/`);
-      else files.set(path, readFileSync(source, 'utf8').replaceAll('../shared/', './').replaceAll('my-app', name));
+      else append(path, readFileSync(source, 'utf8').replaceAll('../shared/', './').replaceAll('my-app', name));
     }
   }
-  for (const part of ['shared', template]) add(join(packageRoot, 'templates', part), '');
+  for (const part of [template, 'shared']) add(join(packageRoot, 'templates', part), '');
   return files;
 }
 
