@@ -312,6 +312,7 @@ export type {
   StreamWriter,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
+export type { MeshFlow } from './work/workflows/mesh-flow.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

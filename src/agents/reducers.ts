@@ -3,7 +3,8 @@
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
-import type { Reducers, RowReader, Table } from '../protocols/store/declare.ts';
+import type { Reducers, RowReader, Table, Voice } from '../protocols/store/declare.ts';
+import { validHoldOf } from '../work/holds.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
 import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
@@ -13,12 +14,25 @@ import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
+import { exists, savesOf } from './states/saves.ts';
+import { isFenced } from './states/version-vector.ts';
 
 const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, prefix: string): boolean =>
   rows
     .range(table, [], { from: [prefix] })
     .take(1)
     .some(([[name]]) => name.startsWith(prefix));
+
+function voiceOf(agent: string, rows: RowReader): Voice | undefined {
+  const holder = validHoldOf(rows, agent)?.node;
+  return agent.includes('/') && (holder !== undefined || isStored(rows, agent))
+    ? { holder, hosts: undefined }
+    : undefined;
+}
+
+/** Only a record has a fenced save, or one without a state. */
+const isStored = (rows: RowReader, agent: string): boolean =>
+  savesOf(rows, agent).some((save) => exists(save) && (isFenced(save) || save.savedAt === 0));
 
 const ownsRows: OwnsRows = (rows, id) =>
   hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`) || hasDocument(rows, id);
@@ -28,7 +42,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
   return [
     ...primitiveReducers({ verify, stateMachines }),
     new JournalReducer(),
-    new StatesReducer(ownsRows),
+    Object.assign(new StatesReducer(ownsRows), { voiceOf }),
     new SchedulesReducer(),
     new StreamsReducer(),
     new DocumentsReducer(),

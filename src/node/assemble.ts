@@ -38,6 +38,7 @@ import { ScheduleDriver } from '../work/schedules/driver.ts';
 import { MeshSchedules } from '../work/schedules/mesh-schedules.ts';
 import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { MeshStreams } from '../work/streams/mesh-streams.ts';
+import type { FlowServices } from '../work/workflows/mesh-flow.ts';
 import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
@@ -45,7 +46,8 @@ import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
-import type { Locate } from './wiring/store.ts';
+import { sleepersOver } from './wiring/sleepers.ts';
+import type { Directory } from './wiring/store.ts';
 import { agentFactsIn, watchStuckWork } from './wiring/stuck-work.ts';
 import { variablesOver } from './wiring/variables.ts';
 import { noAgents } from './wiring/zone-only.ts';
@@ -63,7 +65,7 @@ export interface Platform<Custom> {
   /** Creates the documents with this node's disk and network, if it has them. */
   documents(make: (member: DocumentsMember | undefined) => MeshDocuments): MeshDocuments;
   messaging(parts: LocalMessagingOptions): LocalMessaging;
-  coordination(locate: Locate): PlatformCoordination;
+  coordination(directory: Directory): PlatformCoordination;
   /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
   join(): Promise<void>;
   /** The contents of the feeds when this node last ran. */
@@ -182,7 +184,10 @@ export async function assemble<Custom>(
     onThrown: stacksTo(of('messaging').options.logger),
   });
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
-  const coordination: PlatformCoordination = platform.coordination((agent) => agents.lookup(agent));
+  const coordination: PlatformCoordination = platform.coordination({
+    locate: (agent) => agents.lookup(agent),
+    sleepers: sleepersOver(messaging, of('agents')),
+  });
   lifecycle.add('coordination', () => coordination.stop());
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
   await documents.start();
@@ -215,7 +220,8 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
-  const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries) };
+  const services: FlowServices = {};
+  const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries), services };
   const workflows = new MeshWorkflows(runStore, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);
   const warnOfAgents = warnOnce(of('agents').options.logger);

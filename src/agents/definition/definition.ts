@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MethodMetadata } from '../../crdt/registry/record.ts';
 import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
-import type { Flow } from '../../work/workflows/calls.ts';
+import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import type { AgentContext, AgentKindOptions, Agents, HostOptions } from '../agents.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import type { DurableMethod } from '../durable/durable.ts';
@@ -37,7 +37,7 @@ export interface ActionContext<State, Local = unknown> extends CommonContext, Pi
   /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
   readonly state: State;
   /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
-  readonly flow: Omit<Flow, 'patched'> & { patched(name: string): boolean };
+  readonly flow: MeshFlow;
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
   readonly alarms: AgentAlarms;
   /** The subject of the client that called, or the one that a member has stated. */

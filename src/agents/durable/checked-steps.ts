@@ -6,8 +6,9 @@ import { isChangeOfFrozen } from '../../base/collections/frozen.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/thrown.ts';
-import type { Flow, StepContext } from '../../work/workflows/calls.ts';
+import type { StepContext } from '../../work/workflows/calls.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
+import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import { lostChange } from '../lost-changes.ts';
 import type { Draft } from '../memory.ts';
 
@@ -16,7 +17,7 @@ import type { Draft } from '../memory.ts';
  * there, so the step of an action fails. The method's own code could have made the change by such a reference while the
  * step ran, so older kinds only log it.
  */
-export function withCheckedSteps(flow: Flow, draft: Draft, execution: Execution): Flow {
+export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execution): MeshFlow {
   const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);
   const progress = (): number => draft.uses + execution.delivered;
   const { memory } = draft;

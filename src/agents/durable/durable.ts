@@ -6,7 +6,7 @@ import { checkCall, invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { durableCode } from '../../base/forwarding.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
-import type { Flow } from '../../work/workflows/calls.ts';
+import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import type { WorkflowOptions, WorkflowRun } from '../../work/workflows/workflows.ts';
 
 export interface DurableMethod<Input, Result> {
@@ -68,7 +68,7 @@ const durableArguments = v.object({ optimistic: v.optional(v.boolean('must be tr
  * }), { idleMs: 30_000, initialState: { paid: [] as string[] } });
  */
 export function durable<Input, Result>(
-  code: (flow: Flow, message: Input) => Result | Promise<Result>,
+  code: (flow: MeshFlow, message: Input) => Result | Promise<Result>,
   options?: Pick<WorkflowOptions, 'optimistic'>,
 ): NoInfer<DurableMethod<Input, Result>> {
   if (typeof code !== 'function') throw invalid('Invalid arguments', { code: 'must be a function' });

@@ -28,6 +28,12 @@ export function nodeIdFromPublicKey(publicKey: Uint8Array): NodeId {
   return base58btc.baseEncode(bytes) as NodeId;
 }
 
+/**
+ * Stands in the place of a node for what is bound to none, such as the lock of a run or the vote of a sleeping agent.
+ * Its key is a text, so nobody can sign as this node.
+ */
+export const noNode: NodeId = nodeIdFromPublicKey(new TextEncoder().encode('No node of Quorate has this key.'));
+
 /** Returns the raw public key in a node id, or undefined if the text is not the id of an Ed25519 key. */
 export function publicKeyFromNodeId(id: string): Uint8Array | undefined {
   if (!/^[1-9A-HJ-NP-Za-km-z]{48,56}$/.test(id)) return undefined;

@@ -42,7 +42,7 @@ import { type Assembly, partOf } from '../parts.ts';
 import { documentsMember } from '../wiring/documents.ts';
 import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
 import { makeMembership } from '../wiring/membership.ts';
-import type { Locate } from '../wiring/store.ts';
+import type { Directory } from '../wiring/store.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
 import { clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
@@ -267,12 +267,12 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return this.#messaging;
   }
 
-  coordination(locate: Locate): ClusterCoordination {
+  coordination(directory: Directory): ClusterCoordination {
     const decide = this.#assembly.options.mode === 'hybrid' ? hybridCoordination : clusterCoordination;
     this.#coordination = decide(partOf(this.#assembly, 'coordination'), this.#host, {
       membership: this.membership,
       epochOf: (node) => this.#store.head(node, 'members')?.epoch,
-      locate,
+      directory,
       entries: this.#stores.entries,
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
       onKnown: () => {

@@ -45,7 +45,7 @@ import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { type Locate, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
+import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
 
@@ -63,7 +63,7 @@ export interface ClusterCoordinationParts {
   readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined' | 'diagnostics'>;
   /** Returns the epoch of a node's latest known process. */
   readonly epochOf: (node: NodeId) => number | undefined;
-  readonly locate: Locate;
+  readonly directory: Directory;
   readonly entries: SharedEntries;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   /** Called when this node learns the group, or a later set of validators. */
@@ -107,7 +107,7 @@ export class FollowedGroup<Custom> {
   /** Must be called before the network starts. */
   constructor(assembly: Assembly<Custom>, host: Host, parts: GroupParts) {
     const { options, clock, onError } = assembly;
-    const { membership, epochOf, locate, entries, isOptional = false } = parts;
+    const { membership, epochOf, directory, entries, isOptional = false } = parts;
     this.#assembly = assembly;
     this.#host = host;
     this.#parts = parts;
@@ -119,7 +119,7 @@ export class FollowedGroup<Custom> {
       this.#tenure.requireNotReplaced();
       if (isOptional) requireReach(ordering, membership, host.network);
     };
-    this.#store = storeFor(assembly, ordering, host, this.#nameOf, locate, {
+    this.#store = storeFor(assembly, ordering, host, this.#nameOf, directory, {
       checkReach,
       group: () => ordering.currentClient,
       requireWritable: (within) => ordering.requireWritable(within),

@@ -21,13 +21,13 @@ import { memoryBytes } from '../../storage/memory-room.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
-import { type Locate, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
+import { type Directory, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,
   identity: Identity,
   nameOf: NameOf,
-  locate: Locate,
+  directory: Directory,
 ): PlatformCoordination {
   const verify = verifyWith(new SignatureVerifier());
   const machines = stateMachines(assembly);
@@ -40,7 +40,7 @@ export function localCoordination<Custom>(
     onListenerError: assembly.onError,
   });
   // The state does not outlive the process, so the epoch is always 0.
-  const store = storeFor(assembly, ordering, { identity, epoch: 0 }, nameOf, locate);
+  const store = storeFor(assembly, ordering, { identity, epoch: 0 }, nameOf, directory);
   const group = localGroupId(identity.id);
   const parts = coordinationOver(store, {
     validators: new LocalValidators(identity.id, group),

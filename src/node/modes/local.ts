@@ -37,7 +37,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     stores: () => ({ variables: store(), entries: store(), stop: () => undefined }),
     documents: (make) => make(undefined),
     messaging: (parts) => new LocalMessaging(parts),
-    coordination: (locate) => localCoordination(assembly, identity, nameOf, locate),
+    coordination: (directory) => localCoordination(assembly, identity, nameOf, directory),
     join: async () => undefined,
     former: [],
     states: { store: new OwnStore(clock, async () => new MemoryChunkStore()), peers: undefined },

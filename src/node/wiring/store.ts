@@ -14,14 +14,14 @@ import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 
 export type NameOf = Store['nameOf'];
-export type Locate = Store['locate'];
+export type Directory = Pick<Store, 'locate' | 'sleepers'>;
 
 export function storeFor<Custom>(
   { options, clock, rng, suspects, telemetry, lifecycle, onError: report }: Assembly<Custom>,
   ordering: Ordering,
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
-  locate: Locate,
+  directory: Directory,
   ofGroup: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> = {},
 ): Store {
   const { timeoutMs } = options.coordination;
@@ -41,7 +41,7 @@ export function storeFor<Custom>(
     rng,
     suspects,
     timeoutMs,
-    locate,
+    ...directory,
     nameOf,
     telemetry,
     sign: (bytes) => identity.sign(bytes),

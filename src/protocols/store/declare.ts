@@ -5,7 +5,16 @@
  * tables. Every validator runs it on the same commands, so it has no clock, randomness or I/O except through its
  * context. It answers with `done` or `refused`. A `Reducer` does the same for a small state that stays in memory.
  */
-export { type Answer, type CommandContext, type Context, done, refused } from './machine/context.ts';
+export {
+  type Answer,
+  type Claimant,
+  type CommandContext,
+  type Context,
+  done,
+  type RunCall,
+  refused,
+  type Voice,
+} from './machine/context.ts';
 export type { Features } from './machine/formats.ts';
 export { maxLeaseMs, maxNameLength, maxThings, maxValueBytes, minLeaseMs } from './machine/limits.ts';
 export type { Reducers } from './machine/machine.ts';

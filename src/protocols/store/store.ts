@@ -68,6 +68,16 @@ export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecor
 /** Returns a random unique id of 32 hexadecimal digits. */
 export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
 
+/** The agents that may be asleep, and that a message wakes. */
+export interface Sleepers {
+  has(agent: AgentId): boolean;
+  /**
+   * Wakes an agent, and has it consider the vote or auction with this id. It tries until the agent has stored the
+   * invitation, or `signal` aborts. It never rejects.
+   */
+  invite(agent: AgentId, to: 'vote' | 'bid', id: string, signal: AbortSignal): Promise<void>;
+}
+
 /** One group of validators, as one node sees it. A node that follows two groups has two stores. */
 export interface Store extends Runtime {
   readonly self: NodeId;
@@ -81,6 +91,7 @@ export interface Store extends Runtime {
   readonly timeoutMs: number;
   /** Looks up an agent in the local registry. */
   locate(agent: AgentId): KnownAgent | undefined;
+  readonly sleepers?: Sleepers | undefined;
   /** Returns a node's display name (`Membership.nameOf`). */
   readonly nameOf: (node: string) => string;
   readonly telemetry?: Telemetry | undefined;

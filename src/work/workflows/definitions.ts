@@ -5,8 +5,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { forwarded } from '../../base/forwarding.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { givenName } from '../../protocols/store/store.ts';
-import type { Flow } from './calls.ts';
 import { maxServed } from './journal/commands.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
 export interface Definition {
@@ -17,7 +17,7 @@ export interface Definition {
   readonly optimistic: boolean;
   readonly namedKeys: boolean;
   readonly slots: Semaphore;
-  readonly code: (flow: Flow, input: never) => unknown;
+  readonly code: (flow: MeshFlow, input: never) => unknown;
 }
 
 const versions = wholeFrom(1, Number.MAX_SAFE_INTEGER);

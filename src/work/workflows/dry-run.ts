@@ -11,12 +11,12 @@ import { Turns } from '../../base/runtime/turns.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { type CommandClient, ReadingClient, type StateReader, type Store } from '../../protocols/store/store.ts';
-import type { Flow } from './calls.ts';
 import { Execution } from './execution.ts';
 import { failureIn, stuckError } from './failures.ts';
 import { flowOver } from './flow.ts';
 import { SlowSteps } from './jobs.ts';
 import { openRunsSchema } from './journal/commands.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import { dryToken, type Verdict } from './tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
@@ -71,7 +71,7 @@ export const readingStore = (store: Store, reader: StateReader): ReadingStore =>
 });
 
 export interface DryCode {
-  readonly code: (flow: Flow, input: never, execution: Execution) => unknown;
+  readonly code: (flow: MeshFlow, input: never, execution: Execution) => unknown;
   /** The asynchronous context of the code. Default: that of the caller. */
   readonly context?: OwnContext;
 }

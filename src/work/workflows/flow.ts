@@ -12,6 +12,7 @@ import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import type { Call } from './open-calls.ts';
 import { failOnAbort, racePromise, Waits, waitBehind } from './waits.ts';
 
@@ -70,7 +71,7 @@ export function flowOver(
   execution: Execution,
   { version, subject }: Pick<Flow, 'version' | 'subject'>,
   replay: () => void,
-): Flow & { readonly [forwarded]: RunControl } {
+): MeshFlow & { readonly [forwarded]: RunControl } {
   const { id } = execution;
   const waits = new Waits(execution);
   let hasPerformed = false;

@@ -14,10 +14,10 @@ import {
   orderingOptions,
   type Store,
 } from '../../protocols/store/store.ts';
-import type { Flow } from './calls.ts';
 import type { Child } from './children.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import { type HandleParts, runHandle } from './run-handle.ts';
 import { RunReader } from './run-reader.ts';
 import { untilStored } from './tenure.ts';
@@ -75,7 +75,7 @@ export class MeshWorkflows implements Workflows {
 
   define<Input = Value, Result = Value>(
     name: string,
-    code: (flow: Flow, input: Input) => Result | Promise<Result>,
+    code: (flow: MeshFlow, input: Input) => Result | Promise<Result>,
     options: WorkflowOptions = {},
   ): Workflow<Input, Result> {
     const [version, dispose] = this.worker.define(name, code, options);

@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Store } from '../../protocols/store/store.ts';
 import { notOwner, type RunEnd, type StuckReason } from './failures.ts';
 import { type Entry, type Head, isLargeValue, type Written } from './journal/commands.ts';
+import type { FlowServices } from './mesh-flow.ts';
 import type { Optimism } from './optimism.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -33,9 +34,12 @@ export interface Verdict {
 /** The fencing token of a dry run, and of its agent. Real tokens begin at 1. */
 export const dryToken = 0;
 
+/** A store without services has no mesh around it, as in tests of the journal. */
+export type RunStore = Store & { readonly services?: FlowServices };
+
 /** A run that the validators have assigned to this node, with the token that fences its writes. */
 export interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
-  readonly store: Store;
+  readonly store: RunStore;
   readonly token: number;
   /** Set for a dry run, which only replays the journal: it begins no step, and writes nothing (`dry-run.ts`). */
   readonly onVerdict?: ((verdict: Verdict) => void) | undefined;

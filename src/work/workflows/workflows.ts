@@ -7,7 +7,8 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import type { Approval, Flow } from './calls.ts';
+import type { Approval } from './calls.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
 
 /**
@@ -47,7 +48,7 @@ export interface Workflows {
    */
   define<Input = Value, Result = Value>(
     name: string,
-    code: (flow: Flow, input: Input) => Result | Promise<Result>,
+    code: (flow: MeshFlow, input: Input) => Result | Promise<Result>,
     options?: WorkflowOptions,
   ): Workflow<Input, Result>;
   /**

@@ -23,6 +23,23 @@ export type Details<Reason extends string, Limit extends string> = { readonly [k
 /** Returns a refusal of the machine itself. Reducers use the function of that name from `defineRefusals`. */
 export const refused = (code: ErrorCode, data: Details<never, CommonLimit> = {}): Answer => ({ ok: false, code, data });
 
+/** Who may speak for an agent that the validators keep. */
+export interface Voice {
+  /** The node that holds its record, while it is awake. */
+  readonly holder: NodeId | undefined;
+  /** The only nodes that may host it, if its kind names them. */
+  readonly hosts: readonly NodeId[] | undefined;
+}
+
+/** One call of a run in the journal. The call -1 stands for the run itself. */
+export type RunCall = readonly [run: number, call: number];
+
+/** The call for which the journal takes or frees something, and the id of its run. */
+export interface Claimant {
+  readonly call: RunCall;
+  readonly run: string;
+}
+
 /** Everything that a reducer may use besides its own state. */
 export interface Context {
   /** Agreed time in milliseconds since 1970. It never decreases. */
@@ -46,9 +63,15 @@ export interface Context {
   schedule(key: string, at: number | undefined): void;
   /** Sends an event to the topic's subscribers. A reducer's topics start with its name and a slash. */
   emit(topic: string, payload: Value): void;
+  /** Ends the wait of a run with this value, after the present command. A run that waits no longer is left alone. */
+  answer(call: RunCall, value?: Value): void;
 }
 
 export interface CommandContext extends Context {
   /** The node that submitted the command. */
   readonly client: NodeId;
+  /** Set only if the journal has forwarded the command. No client can state it. */
+  readonly claimant?: Claimant | undefined;
+  /** Returns undefined for an agent that the validators do not keep, and in formats before 8. */
+  voiceOf(agent: string): Voice | undefined;
 }

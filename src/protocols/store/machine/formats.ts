@@ -54,6 +54,8 @@ export interface Features {
   readonly patches: boolean;
   /** An agent with a durable call that can go on wakes even if it has no record yet. */
   readonly dueRecords: boolean;
+  /** The node that holds the record of an agent votes and bids for it. */
+  readonly voices: boolean;
 }
 
 const inFormat6: Features = {
@@ -72,6 +74,7 @@ const inFormat6: Features = {
   streamFallbacks: false,
   patches: false,
   dueRecords: false,
+  voices: false,
 };
 const inFormat7: Features = {
   ...inFormat6,
@@ -87,7 +90,14 @@ const inFormat7: Features = {
   failedAlarms: true,
   saveEvents: true,
 };
-const inFormat8: Features = { ...inFormat7, realOwners: true, streamFallbacks: true, patches: true, dueRecords: true };
+const inFormat8: Features = {
+  ...inFormat7,
+  realOwners: true,
+  streamFallbacks: true,
+  patches: true,
+  dueRecords: true,
+  voices: true,
+};
 
 export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
 
@@ -98,7 +108,26 @@ interface Request {
   readonly recalls?: unknown;
   readonly entries?: readonly object[];
   readonly parts?: readonly object[];
+  readonly participants?: readonly object[];
 }
+
+/** The requests with which runs and sleeping agents take part in coordination. */
+const kindsForRuns: ReadonlySet<string> = new Set([
+  'journal.hold',
+  'grant.hold',
+  'grant.free',
+  'barrier.hold',
+  'barrier.free',
+  'proposals.attend',
+  'proposals.free',
+  'auction.attend',
+  'auction.deposit',
+  'auction.pass',
+  'auction.free',
+]);
+
+/** Like `isKnownIn`, for the reducers in memory. */
+export const isKnownInMemory = (format: number, { kind }: Request): boolean => format >= 8 || !kindsForRuns.has(kind);
 
 /** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
 export function isKnownIn(format: number, request: Request): boolean {
@@ -109,6 +138,9 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
   if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
   if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
+  if (kindsForRuns.has(kind) || 'runs' in request || 'attends' in request) return format >= 8;
+  if (kind === 'journal.append' && entries?.some((entry) => 'frees' in entry)) return format >= 8;
+  if (kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one)) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'tasks.add') return !('epoch' in request);

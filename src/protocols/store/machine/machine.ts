@@ -16,8 +16,8 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
-import { type Answer, done, refused } from './context.ts';
-import { featuresOf, formatOf, isKnownIn, needsRows, newestFormat } from './formats.ts';
+import { type Answer, type Claimant, done, refused } from './context.ts';
+import { featuresOf, formatOf, isKnownIn, isKnownInMemory, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
@@ -65,7 +65,13 @@ export class CoordinationMachine implements Application {
     this.tree = storage.tree ?? new RowTree();
     this.#firstQuota = storage.quotaBytes ?? firstQuotaBytes;
     this.#memory = new MemoryMachine(this.#sequencer, maxBytes);
-    this.#rows = new RowMachine(this.tree, this.#firstQuota, this.#sequencer, storage.format ?? newestFormat);
+    this.#rows = new RowMachine(
+      this.tree,
+      this.#firstQuota,
+      this.#sequencer,
+      storage.format ?? newestFormat,
+      this.#toMemory,
+    );
     this.#use(reducers);
   }
 
@@ -121,9 +127,23 @@ export class CoordinationMachine implements Application {
     if (time > sequencer.time) sequencer.time = time;
     this.#memory.advance();
     this.#rows.advance(seq);
+    this.#rows.deliverAnswers();
     sequencer.worked = 0; // Do not charge this client for expired deadlines.
-    return encodeAnswer(this.#run(command, client));
+    try {
+      return encodeAnswer(this.#run(command, client));
+    } finally {
+      this.#rows.deliverAnswers();
+    }
   }
+
+  readonly #toMemory = (command: { readonly kind: string }, client: NodeId, claimant?: Claimant): Answer => {
+    const parsed = routed(command.kind, command);
+    const reducer = this.#memory.reducer(parsed.reducer);
+    const checked = reducer && valid(reducer.commands, parsed);
+    if (reducer === undefined || checked === undefined) return invalid(parsed);
+    const sender = { client, claimant, voiceOf: this.#rows.voiceOf };
+    return this.#memory.apply(reducer, checked, sender, encodeValue(command).length);
+  };
 
   /** The sum of the reducers' shares of a snapshot. */
   get maxStateBytes(): number {
@@ -226,7 +246,7 @@ export class CoordinationMachine implements Application {
     if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
     if (reducer.name === 'sessions') return this.#renewSession(checked as RenewSession, client);
     if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
-    return this.#memory.apply(reducer, checked, client, bytes);
+    return this.#memory.apply(reducer, checked, { client, voiceOf: this.#rows.voiceOf }, bytes);
   }
 
   #renewSession(command: RenewSession, client: NodeId): Answer {
@@ -242,13 +262,13 @@ export class CoordinationMachine implements Application {
   }
 
   #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {
-    return isOnRows(reducer) && !isKnownIn(this.format, request);
+    return !(isOnRows(reducer) ? isKnownIn : isKnownInMemory)(this.format, request);
   }
 
   #lose(value: Value, client: NodeId): Answer {
     if (!v.is(lostSchema, value)) return invalid({ kind: 'lost' });
     if (!this.#sequencer.validators.includes(client)) return refused('NOT_PERMITTED');
-    this.#memory.lose(value.node, value.epoch, client);
+    this.#memory.lose(value.node, value.epoch, { client, voiceOf: this.#rows.voiceOf });
     this.#rows.lose(value.node, value.epoch);
     return done();
   }

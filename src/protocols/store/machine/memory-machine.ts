@@ -4,12 +4,14 @@ import { byKey, byText, Sorted } from '../../../base/collections/sorted.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Answer, Context } from './context.ts';
+import type { Answer, CommandContext, Context } from './context.ts';
 import type { AnyReducer } from './reducer.ts';
 import type { Sequencer } from './sequencer.ts';
 import type { MachineSnapshot } from './snapshot.ts';
 
 type Snapshot = Pick<MachineSnapshot, 'deadlines' | 'weights' | 'reducers'>;
+
+type Sender = Omit<CommandContext, keyof Context>;
 
 /** The encoded state of each reducer when it was new. */
 const founding = new WeakMap<AnyReducer, Uint8Array>();
@@ -92,15 +94,15 @@ export class MemoryMachine {
     }
   }
 
-  apply(reducer: AnyReducer, command: { kind: string }, client: NodeId, commandBytes: number): Answer {
-    const answer = reducer.apply(command, { client, ...this.#context(reducer, this.#isFull(reducer)) });
+  apply(reducer: AnyReducer, command: { kind: string }, sender: Sender, commandBytes: number): Answer {
+    const answer = reducer.apply(command, { ...sender, ...this.#context(reducer, this.#isFull(reducer)) });
     if (answer.ok) this.#grew(reducer, growthOf(commandBytes));
     return answer;
   }
 
-  lose(node: NodeId, epoch: number, client: NodeId): void {
+  lose(node: NodeId, epoch: number, sender: Sender): void {
     for (const reducer of this.#reducers.values()) {
-      reducer.lost?.(node, epoch, { client, ...this.#context(reducer, false) });
+      reducer.lost?.(node, epoch, { ...sender, ...this.#context(reducer, false) });
       this.#grew(reducer, growthOf(0));
     }
   }
@@ -153,11 +155,12 @@ export class MemoryMachine {
   }
 
   #context(reducer: AnyReducer, isFull: boolean): Context {
-    const { time, validators, emit, nextToken, worked } = this.#sequencer.context();
+    const { time, validators, emit, answer, nextToken, worked } = this.#sequencer.context();
     return {
       time,
       validators,
       emit,
+      answer,
       nextToken,
       worked,
       maxBytes: this.#maxBytesOf(reducer),

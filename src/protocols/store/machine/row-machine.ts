@@ -4,10 +4,10 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
-import { type Answer, done, refused } from './context.ts';
+import { type Answer, type Claimant, done, refused, type Voice } from './context.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
-import type { AnyRowReducer, BoundReducer, RowCommandContext, RowContext, RowDeadline } from './row-reducer.ts';
+import type { AnyRowReducer, BoundReducer, RowContext, RowDeadline } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
 import { table } from './rows.ts';
 import type { Sequencer } from './sequencer.ts';
@@ -47,14 +47,24 @@ export class RowMachine {
   /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
   #budget = { seq: -1, writes: 0 };
   /** Where the tokens and events of the current transaction begin. */
-  #mark = { token: 0, revision: 0 };
+  #mark = { token: 0, revision: 0, answers: 0 };
   #isQuotaWaived = false;
   /** Caches the time of the first deadline of each kind, or Infinity, because every batch asks for it. */
   #firstDeadlines: Partial<Record<DeadlineKind, number | undefined>> = {};
   /** No deadline is earlier than this. Deleting one does not move it, so most commands need not look for the first. */
   #notBefore = Number.NEGATIVE_INFINITY;
 
-  constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer, format: number) {
+  readonly #toMemory: RowContext['forward'];
+
+  /** `toMemory` runs a forwarded command whose reducer has no rows. */
+  constructor(
+    tree: RowTree,
+    quotaBytes: number,
+    sequencer: Sequencer,
+    format: number,
+    toMemory: RowContext['forward'],
+  ) {
+    this.#toMemory = toMemory;
     this.format = format;
     this.store = new RowStore(tree, quotaBytes);
     this.#sequencer = sequencer;
@@ -136,10 +146,33 @@ export class RowMachine {
     return answer;
   }
 
-  readonly #forward: RowCommandContext['forward'] = (command, client) => {
-    const { reducer, context } = this.#entry(command.kind.slice(0, command.kind.indexOf('.')), client);
-    return reducer.apply(v.parse(schemaFor(reducer.commands, command.kind), command), context);
+  readonly #forward: RowContext['forward'] = (command, client, claimant) => {
+    const name = command.kind.slice(0, command.kind.indexOf('.'));
+    if (!this.#reducers.has(name)) {
+      this.#isQuotaWaived = true;
+      return this.#toMemory(command, client, claimant);
+    }
+    const { reducer, context } = this.#entry(name, client, claimant);
+    const checked = v.safeParse(schemaFor(reducer.commands, command.kind), command, { abortEarly: true });
+    return checked.success
+      ? reducer.apply(checked.output, context)
+      : refused('INVALID_ARGUMENT', { reason: 'malformed' });
   };
+
+  readonly voiceOf = (agent: string): Voice | undefined => {
+    if (!featuresOf(this.format).voices) return undefined;
+    return this.reducers.find((reducer) => reducer.voiceOf)?.voiceOf?.(agent, this.store.reader);
+  };
+
+  /** Hands the answers to runs to the journal. One answer may free something, and so lead to the next. */
+  deliverAnswers(): void {
+    const { answers } = this.#sequencer;
+    const journal = answers.length === 0 ? undefined : this.reducers.find((reducer) => reducer.onAnswer);
+    if (journal !== undefined)
+      for (const [call, value] of answers)
+        this.#transact(journal.name, (reducer, context) => reducer.onAnswer?.(call, value, context));
+    answers.length = 0;
+  }
 
   readonly #commit = (): void => {
     if (!this.store.settle()) throw new Error('A reducer committed a reference to a value that does not exist.');
@@ -215,12 +248,12 @@ export class RowMachine {
     return answer;
   }
 
-  #entry(name: string, client: NodeId): BoundReducer {
+  #entry(name: string, client: NodeId, claimant?: Claimant): BoundReducer {
     const entry = this.#reducers.get(name);
     if (entry === undefined)
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
     const { time, validators } = this.#sequencer;
-    const { worked, nextToken, emit, rows, schedule, unschedule } = entry.context;
+    const { worked, nextToken, emit, answer, rows, schedule, unschedule } = entry.context;
     // The fields are listed, because a spread costs as much as writing a row.
     const context = {
       time,
@@ -229,10 +262,13 @@ export class RowMachine {
       worked,
       nextToken,
       emit,
+      answer,
       rows,
       schedule,
       unschedule,
       client,
+      claimant,
+      voiceOf: this.voiceOf,
       forward: this.#forward,
       commit: this.#commit,
       waiveQuota: this.#waiveQuota,
@@ -246,6 +282,7 @@ export class RowMachine {
       ...this.#sequencer.context(),
       rows,
       features: featuresOf(this.format),
+      forward: this.#forward,
       schedule: ({ at, key, kind }, payer) => {
         rows.put(deadlines[kind], [Math.ceil(at), name, key], true, payer);
         this.#notBefore = Math.min(this.#notBefore, Math.ceil(at));

@@ -3,7 +3,7 @@
 import type * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Answer, Context } from './context.ts';
+import type { Answer, Claimant, CommandContext, Context, RunCall, Voice } from './context.ts';
 import type { Features } from './formats.ts';
 import type { Payer, RowReader, Rows } from './rows.ts';
 
@@ -27,23 +27,22 @@ export interface RowDeadline {
   readonly kind: 'timer' | 'retention' | 'spare';
 }
 
-export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
+export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
   readonly rows: Rows;
   /** A rule that changes the results of released commands must be one of these. */
   readonly features: Features;
   /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
   schedule(deadline: RowDeadline, payer: Payer): void;
   unschedule(deadline: RowDeadline): void;
+  /**
+   * Runs a command of another reducer, as if `client` had sent it, in this transaction and under this command's
+   * `QuotaClass`. If it is refused, this command must be refused too: only that takes back what it wrote. What a reducer
+   * in memory has accepted cannot be taken back, so the quota is then waived, and this command must succeed.
+   */
+  forward(command: { readonly kind: string }, client: NodeId, claimant?: Claimant): Answer;
 }
 
-export interface RowCommandContext extends RowContext {
-  /** The node that submitted the command. */
-  readonly client: NodeId;
-  /**
-   * Runs a command of another reducer on rows, as if `client` had sent it, in this transaction and under this command's
-   * `QuotaClass`. If it is refused, this command must be refused too: only that takes back what it wrote.
-   */
-  forward(command: { readonly kind: string }, client: NodeId): Answer;
+export interface RowCommandContext extends RowContext, Pick<CommandContext, 'client' | 'claimant' | 'voiceOf'> {
   /** Keeps what the command has done so far, even if it is refused afterwards. The quota does not check that part. */
   commit(): void;
   /** Gives the command the `QuotaClass` `end`, for a reducer that can tell so only from its rows. */
@@ -85,6 +84,10 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   expire?(deadline: RowDeadline, context: RowContext): void;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
   lost?(node: NodeId, epoch: number, context: RowContext): void;
+  /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */
+  onAnswer?(call: RunCall, value: Value, context: RowContext): void;
+  /** The reducer that keeps the agents answers `voiceOf` for the others. */
+  voiceOf?(agent: string, rows: RowReader): Voice | undefined;
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
   isBlank?(rows: RowReader): boolean;
 }

@@ -2,7 +2,7 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Context } from './context.ts';
+import type { Context, RunCall } from './context.ts';
 import { maxAnswerBytes, maxUndeliveredEvents } from './limits.ts';
 
 /** Something that happened, for subscribers of its topic. */
@@ -13,7 +13,7 @@ export interface MachineEvent {
   readonly payload: Uint8Array;
 }
 
-type Mark = Pick<Sequencer, 'token' | 'revision'>;
+type Mark = Pick<Sequencer, 'token' | 'revision'> & { readonly answers: number };
 
 export class Sequencer {
   time = 0;
@@ -23,6 +23,8 @@ export class Sequencer {
   validators: readonly NodeId[] = [];
   /** How many items the last command changed or compared. */
   worked = 0;
+  /** The answers to runs that the journal has not received yet. Between two commands there are none. */
+  readonly answers: (readonly [RunCall, Value])[] = [];
   #events: MachineEvent[] = [];
 
   readonly emit = (topic: string, payload: Value): void => {
@@ -42,9 +44,11 @@ export class Sequencer {
     this.worked += things;
   };
 
-  context(): Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
+  readonly #answer = (call: RunCall, value?: Value): void => void this.answers.push([call, value]);
+
+  context(): Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
     const { time, validators, emit } = this;
-    return { time, validators, emit, nextToken: this.#nextToken, worked: this.#work };
+    return { time, validators, emit, nextToken: this.#nextToken, worked: this.#work, answer: this.#answer };
   }
 
   /** Returns the events since the last call, oldest first. */
@@ -55,11 +59,12 @@ export class Sequencer {
   }
 
   mark(): Mark {
-    return { token: this.token, revision: this.revision };
+    return { token: this.token, revision: this.revision, answers: this.answers.length };
   }
 
-  /** Takes back the tokens and events since `mark`. Nobody may have seen them. */
-  returnTo({ token, revision }: Mark): void {
+  /** Takes back the tokens, events and answers since `mark`. Nobody may have seen them. */
+  returnTo({ token, revision, answers }: Mark): void {
+    this.answers.length = answers;
     this.token = token;
     this.revision = revision;
     while ((this.#events.at(-1)?.revision ?? 0) > revision) this.#events.pop();
