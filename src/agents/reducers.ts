@@ -5,6 +5,7 @@ import type { AnyStateMachine } from '../protocols/coordination/primitives/state
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Table, Voice } from '../protocols/store/declare.ts';
 import { validHoldOf } from '../work/holds.ts';
+import { hostsOf } from '../work/host-rules.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
 import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
@@ -13,6 +14,7 @@ import { heads } from '../work/streams/store.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
+import { HostsReducer } from './ownership/reducer.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';
@@ -24,10 +26,10 @@ const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, pre
     .some(([[name]]) => name.startsWith(prefix));
 
 function voiceOf(agent: string, rows: RowReader): Voice | undefined {
-  const holder = validHoldOf(rows, agent)?.node;
-  return agent.includes('/') && (holder !== undefined || isStored(rows, agent))
-    ? { holder, hosts: undefined }
-    : undefined;
+  const [held, hosts] = [validHoldOf(rows, agent)?.node, hostsOf(rows, agent)];
+  // A rule also covers the ids that have no agent yet, and the records that it is still taking away.
+  if (hosts !== undefined) return { holder: hosts.find((node) => node === held), hosts };
+  return agent.includes('/') && (held !== undefined || isStored(rows, agent)) ? { holder: held, hosts } : undefined;
 }
 
 /** Only a record has a fenced save, or one without a state. */
@@ -46,5 +48,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new SchedulesReducer(),
     new StreamsReducer(),
     new DocumentsReducer(),
+    new HostsReducer(),
   ];
 }

@@ -180,7 +180,12 @@ export function forgetOrphan(kind: string, id: string, { rows }: RowContext): vo
 }
 
 /** Ends an incarnation's hold of an id, or its notice of a deletion. */
-export function letGo({ number, node }: Incarnation, id: string, isUnfinished: boolean, context: RowContext): void {
+export function letGo(
+  { number, node }: Pick<Incarnation, 'number' | 'node'>,
+  id: string,
+  isUnfinished: boolean,
+  context: RowContext,
+): void {
   const { rows } = context;
   rows.delete(withdrawn, [number, id]);
   const hold = holdOf(rows, id);
@@ -189,6 +194,21 @@ export function letGo({ number, node }: Incarnation, id: string, isUnfinished: b
   if ((!isUnfinished || hold.crashes === undefined) && !isDue(rows, id)) return;
   rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
   context.emit(orphanTopic(hold.kind), true);
+}
+
+/**
+ * Takes the records of a kind from all nodes but `hosts`, beginning at the id `from`. Their agents become orphans.
+ * Returns the id at which to go on, if there are more.
+ */
+export function evict(from: string, hosts: readonly NodeId[], context: RowContext): string | undefined {
+  const prefix = from.slice(0, from.indexOf('/') + 1);
+  let left = portion;
+  for (const [[id], [, node, number]] of context.rows.range(holds, [], { from: [from] })) {
+    if (!id.startsWith(prefix)) break;
+    if (left-- === 0) return id;
+    if (!hosts.includes(node)) letGo({ node, number }, id, true, context);
+  }
+  return undefined;
 }
 
 export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(runsOfAgent, [agent]) !== undefined;

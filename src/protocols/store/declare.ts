@@ -21,6 +21,7 @@ export type { Reducers } from './machine/machine.ts';
 export type { Reducer } from './machine/reducer.ts';
 export { Room } from './machine/room.ts';
 export type {
+  GuardContext,
   Leases,
   QuotaClass,
   RowCommandContext,

@@ -22,6 +22,7 @@ export {
   defineRefusals,
   type ErrorMessages,
   isReleased,
+  notAHost,
   otherVersion,
   parseReply,
   type ReasonOf,

@@ -35,6 +35,9 @@ export function noteCall(context: RowContext, { name, owner }: Schedule, token: 
   checkIn(context, token, { name, owner, id, startedAt: context.time }, 2_000);
 }
 
+/** Returns the name of the alarm that has started a call. */
+export const alarmOfCall = (rows: RowReader, token: number): string | undefined => rows.get(calls, [token])?.name;
+
 /** Returns the number of a call's task. */
 export function taskOfCall(rows: RowReader, token: number): number | undefined {
   const call = rows.get(calls, [token]);

@@ -3,9 +3,10 @@
  * it shares the next command with the others that came meanwhile.
  */
 
-import { stopped } from '../../base/errors.ts';
+import { isQuorateError, stopped } from '../../base/errors.ts';
 import type { Sent, Store } from '../../protocols/store/store.ts';
 import { parseReply } from '../../protocols/store/store.ts';
+import { kindAbove } from '../host-rules.ts';
 import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
 
 /** Leaves room in a command for what is around its parts. */
@@ -90,15 +91,25 @@ export class Sender {
   async #sendAll(queue: Queue, all: readonly Waiting<Verb>[]): Promise<void> {
     for (const one of all) queue.waiting.delete(one);
     queue.sent += 1;
-    try {
-      const parts = all.map((one) => one.take());
-      const answers = await this.#order(queue.verb, parts);
-      for (const [index, one] of all.entries()) one.resolve(answers[index] as Outcome);
-    } catch (error) {
-      for (const one of all) one.reject(error);
-    }
+    await this.#settle(queue.verb, new Map(all.map((one) => [one, one.take()])));
     queue.sent -= 1;
     this.#flushSoon(queue);
+  }
+
+  async #settle(verb: Verb, parts: Map<Waiting<Verb>, Part<Verb>>): Promise<void> {
+    try {
+      const answers = await this.#order(verb, [...parts.values()]);
+      for (const [index, one] of [...parts.keys()].entries()) one.resolve(answers[index] as Outcome);
+    } catch (error) {
+      // The streams of a kind that this node may not host must not take the others of their command along.
+      const kind = isQuorateError(error) && error.data['reason'] === 'not-a-host' ? error.data['kind'] : undefined;
+      for (const [one, { name }] of parts) {
+        if (kind !== undefined && kindAbove(name) !== kind) continue;
+        parts.delete(one);
+        one.reject(error);
+      }
+      if (parts.size > 0) await this.#settle(verb, parts);
+    }
   }
 
   #command(verb: Verb, parts: readonly Part<Verb>[]): Sent & { readonly number: number } {

@@ -33,7 +33,13 @@ export function unwrap(answer: Answer, messages: ErrorMessages = {}, wording: Wo
 function refusalError(refusal: Refusal, messages: ErrorMessages, wording: Wording): QuorateError {
   const { code, data } = refusal;
   if (code === 'LIMIT_EXCEEDED' && data['what'] === 'storage') return new QuorateError(code, noRoom(data), data);
+  if (data['reason'] === 'not-a-host') return notAHost(String(data['kind']));
   return new QuorateError(code, messages[code]?.(data) ?? defaultMessage(refusal, wording), data);
+}
+
+export function notAHost(kind: string): QuorateError {
+  const text = `Only the nodes in the hosts of the kind '${kind}' may do this, and this is not one of them. Nothing was changed. Use one of those nodes.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
 }
 
 function noRoom({ used, wanted, quota, limit }: ErrorData): string {

@@ -244,6 +244,8 @@ export class CoordinationMachine implements Application {
     const reducer = this.#reducer(parsed);
     const checked = reducer && valid(reducer.commands, parsed);
     if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
+    const refusal = this.#rows.guard(checked, client);
+    if (refusal !== undefined) return refusal;
     if (reducer.name === 'sessions') return this.#renewSession(checked as RenewSession, client);
     if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
     return this.#memory.apply(reducer, checked, { client, voiceOf: this.#rows.voiceOf }, bytes);

@@ -21,6 +21,7 @@ const commonReasons = {
   'not-encoded': 'a value in it cannot be decoded',
   'not-a-participant': 'it is not a participant',
   'not-a-validator': 'this node is not a validator',
+  'not-a-host': ({ kind }: ErrorData) => `this node is not among the hosts of '${kind}'`,
   'lives-elsewhere': 'it lives on another node',
   'value-expired': 'a large value in it is no longer reserved',
 } as const;

@@ -49,6 +49,7 @@ export class RowMachine {
   /** Where the tokens and events of the current transaction begin. */
   #mark = { token: 0, revision: 0, answers: 0 };
   #isQuotaWaived = false;
+  #guard: AnyRowReducer | undefined;
   /** Caches the time of the first deadline of each kind, or Infinity, because every batch asks for it. */
   #firstDeadlines: Partial<Record<DeadlineKind, number | undefined>> = {};
   /** No deadline is earlier than this. Deleting one does not move it, so most commands need not look for the first. */
@@ -74,6 +75,7 @@ export class RowMachine {
   /** Replaces the reducers. The machine adds its own for values, storage and sessions, unless the list is empty. */
   use(reducers: readonly AnyRowReducer[]): void {
     this.reducers = reducers;
+    this.#guard = reducers.find((reducer) => reducer.guard);
     const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
     const own = [this.#values, new StorageReducer(this.store.totals), sessions];
     const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
@@ -158,6 +160,12 @@ export class RowMachine {
       ? reducer.apply(checked.output, context)
       : refused('INVALID_ARGUMENT', { reason: 'malformed' });
   };
+
+  /** Returns a refusal if the client may not give this command to any reducer. */
+  guard(command: { kind: string }, client: NodeId): Answer | undefined {
+    const { validators } = this.#sequencer;
+    return this.#guard?.guard?.(command, { client, validators, rows: this.store.reader });
+  }
 
   readonly voiceOf = (agent: string): Voice | undefined => {
     if (!featuresOf(this.format).voices) return undefined;

@@ -49,6 +49,10 @@ export interface RowCommandContext extends RowContext, Pick<CommandContext, 'cli
   waiveQuota(): void;
 }
 
+export interface GuardContext extends Pick<RowCommandContext, 'client' | 'validators'> {
+  readonly rows: RowReader;
+}
+
 export interface Leases<Command> {
   /** Sets the lease that this command has just renewed to `onSession`. Returns a key that is unique for its holder. */
   attach(renewal: Command, context: RowCommandContext): string;
@@ -88,6 +92,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;
   /** The reducer that keeps the agents answers `voiceOf` for the others. */
   voiceOf?(agent: string, rows: RowReader): Voice | undefined;
+  /** One reducer may refuse the valid commands of clients before any reducer runs them. It sees no forwarded ones. */
+  guard?(command: { readonly kind: string }, context: GuardContext): Answer | undefined;
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
   isBlank?(rows: RowReader): boolean;
 }

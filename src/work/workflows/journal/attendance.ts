@@ -90,7 +90,7 @@ function reassign(change: Change, node: NodeId, how: Loss): void {
   if (portion.length === maxRunsAtOnce) context.schedule(timer(how, node, time), asWorker(node));
 }
 
-/** Assigns a portion of the ownerless runs that this node could execute. Each finds an owner, if only this one. */
+/** Assigns a portion of the ownerless runs that this node could execute. Each finds an owner, unless its kind names others. */
 function takeFree(change: Change, node: NodeId): void {
   const { rows, runs, workers, context, time } = change;
   const worker = workers.get(node);
@@ -99,8 +99,10 @@ function takeFree(change: Change, node: NodeId): void {
   for (const number of freeFor(rows, workers.servedBy(node), levelOfWorker(worker))) {
     if (found.add(number).size === maxRunsAtOnce) break;
   }
-  for (const number of [...found].sort((a, b) => a - b)) assign(change, runs.get(number) as Run);
-  if (found.size === maxRunsAtOnce) context.schedule(timer('takes', node, time), asWorker(node));
+  const portion = [...found].sort((a, b) => a - b).map((number) => runs.get(number) as Run);
+  for (const run of portion) assign(change, run);
+  const hasMoved = portion.some(({ owner, ended }) => (owner ?? ended) !== undefined);
+  if (found.size === maxRunsAtOnce && hasMoved) context.schedule(timer('takes', node, time), asWorker(node));
 }
 
 function* freeFor(rows: RowReader, serves: readonly Served[], highest: number): Generator<number, void> {

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import { hostsOf } from '../../host-rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
 import { type Offer, offers, type Served, served, spare, workers } from './tables.ts';
@@ -111,7 +112,11 @@ export class Workers {
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
   choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | undefined {
-    const able = this.#candidatesFor(run.workflow).filter(({ worker }) => levelOfWorker(worker) >= levelOfRun(run));
+    // The results of a child go into its agent's state, so only those who may host the agent execute it.
+    const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
+    const able = this.#candidatesFor(run.workflow).filter(
+      ({ worker }) => levelOfWorker(worker) >= levelOfRun(run) && hosts?.includes(worker.node) !== false,
+    );
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
     let least = 0;

@@ -1,0 +1,207 @@
+/**
+ * The one check of who may act for the agents of a kind that names its hosts. The machine asks it before each command of
+ * a client. It reads only rows, so every validator decides alike.
+ *
+ * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
+ */
+import type { NameCommand } from '../../protocols/coordination/primitives/names/reducer.ts';
+import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import type { Answer, GuardContext } from '../../protocols/store/declare.ts';
+import { hostRules, hostsOfKind, kindAbove } from '../../work/host-rules.ts';
+import { alarmOfCall } from '../../work/schedules/alarm-calls.ts';
+import { alarmsPrefix, isAlarm } from '../../work/schedules/alarm-names.ts';
+import { alarmsQueue, type ScheduleCommand } from '../../work/schedules/commands.ts';
+import type { StreamCommand } from '../../work/streams/commands.ts';
+import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
+import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
+import type { DocumentCommand } from '../documents/commands.ts';
+import type { Command as StatesCommand } from '../states/commands.ts';
+import { type HostsCommand, refused } from './commands.ts';
+
+type Guarded =
+  | DocumentCommand
+  | HostsCommand
+  | JournalCommand
+  | NameCommand
+  | ScheduleCommand
+  | StatesCommand
+  | StreamCommand
+  | TaskCommand;
+
+type Check<Command> = (command: Command, sender: GuardContext) => Answer | undefined;
+
+const notAHost = (kind: string): Answer => refused('NOT_PERMITTED', { reason: 'not-a-host', kind });
+
+function ofKind(kind: string, { rows, client }: GuardContext): Answer | undefined {
+  return hostsOfKind(rows, kind)?.includes(client) === false ? notAHost(kind) : undefined;
+}
+
+/** Checks the id of an agent, or a name below it. */
+const ofName = (name: string | undefined, sender: GuardContext) => ofKind(kindAbove(name ?? ''), sender);
+
+/** Checks all names that begin with `prefix`. */
+function ofPrefix(prefix: string, sender: GuardContext): Answer | undefined {
+  if (prefix.includes('/')) return ofName(prefix, sender);
+  for (const [[kind], [nodes]] of sender.rows.range(hostRules, [], { from: [prefix] })) {
+    if (!kind.startsWith(prefix)) break;
+    if (!nodes.includes(sender.client)) return notAHost(kind);
+  }
+  return undefined;
+}
+
+const ofNames = (names: readonly string[], sender: GuardContext): Answer | undefined =>
+  names.map((name) => ofName(name, sender)).find((refusal) => refusal !== undefined);
+
+/** A child of a durable call belongs to the call's agent, whatever its id. */
+function ofRun(id: string, sender: GuardContext): Answer | undefined {
+  const run = findRun(sender.rows, id);
+  return ofName(id, sender) ?? ofName(run && agentOf(run), sender);
+}
+
+/** A parent takes the result of a run that exists already. So that run must be as well protected as the parent. */
+function ofAdoption(parentId: string, id: string, { rows }: GuardContext): Answer | undefined {
+  const [parent, known] = [findRun(rows, parentId), findRun(rows, id)];
+  const kind = kindAbove((parent && agentOf(parent)) ?? '');
+  if (known === undefined || hostsOfKind(rows, kind) === undefined) return undefined;
+  return kindAbove(agentOf(known) ?? '') === kind
+    ? undefined
+    : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+}
+
+const ownerOfSchedule = (name: string): string => (isAlarm(name) ? name.slice(alarmsPrefix.length) : name);
+const ofSchedule = (name: string | undefined, sender: GuardContext) => ofName(ownerOfSchedule(name ?? ''), sender);
+
+/** The nodes of the validators fire all alarms, and make their calls. */
+const unlessValidator = ({ client, validators }: GuardContext, refusal: Answer | undefined) =>
+  validators.includes(client) ? undefined : refusal;
+
+/** The command touches nothing of an agent, or only what a fence keeps for its rightful holder. */
+const open = (): undefined => undefined;
+const byId: Check<{ readonly id: string }> = ({ id }, sender) => ofName(id, sender);
+const byName: Check<{ readonly name: string }> = ({ name }, sender) => ofName(name, sender);
+const byAgent: Check<{ readonly agent: string }> = ({ agent }, sender) => ofName(agent, sender);
+const byRun: Check<{ readonly id: string }> = ({ id }, sender) => ofRun(id, sender);
+const byRecord: Check<{ readonly id: string; readonly of: string }> = ({ id, of }, sender) =>
+  ofName(id, sender) ?? ofKind(of, sender);
+const bySchedule: Check<{ readonly name: string }> = ({ name }, sender) => ofSchedule(name, sender);
+const byFiring: Check<{ readonly name: string }> = ({ name }, sender) =>
+  unlessValidator(sender, ofSchedule(name, sender));
+const byParts: Check<{ readonly parts: readonly { readonly name: string }[] }> = ({ parts }, sender) =>
+  ofNames(
+    parts.map(({ name }) => name),
+    sender,
+  );
+/** The key of an alarm's call begins with its agent. */
+const byTask: Check<{ readonly queue: string; readonly key: string }> = ({ queue, key }, sender) =>
+  queue === alarmsQueue ? ofName(key, sender) : undefined;
+const byRetry: typeof byTask = (command, sender) => unlessValidator(sender, byTask(command, sender));
+const byQueue: Check<{ readonly queue: string }> = ({ queue }, sender) =>
+  queue === alarmsQueue ? ofPrefix('', sender) : undefined;
+const byWorker: typeof byQueue = (command, sender) => unlessValidator(sender, byQueue(command, sender));
+
+type OfKind<Command, Kind> = Command extends { readonly kind: infer Kinds }
+  ? Kind extends Kinds
+    ? Command
+    : never
+  : never;
+
+const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>> } = {
+  'hosts.set': ({ of }, sender) => ofKind(of, sender),
+  'hosts.vote': open,
+
+  'states.take': byRecord,
+  'states.keep': byRecord,
+  'states.save': ({ id, save }, sender) => byRecord({ id, of: save.kind }, sender),
+  'states.delete': byId,
+  'states.clear': ({ of, prefix }, sender) => byRecord({ id: prefix, of }, sender),
+  // A rule takes records from the nodes that it does not name, so their tokens are stale.
+  'states.write': open,
+  'states.trial': open,
+  'states.release': open,
+  'states.attend': open,
+  'states.close': open,
+
+  'names.claim': byId,
+  'names.open': open,
+  'names.renew': open,
+  'names.release': open,
+  'names.close': open,
+
+  'journal.start': ({ id, agent, parent }, sender) =>
+    ofRun(id, sender) ??
+    ofName(agent?.[0], sender) ??
+    (parent && (ofRun(parent[0], sender) ?? ofAdoption(parent[0], id, sender))),
+  'journal.append': byRun,
+  'journal.tell': byRun,
+  'journal.delete': byRun,
+  'journal.rerun': ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),
+  'journal.follow': byAgent,
+  'journal.drop': byAgent,
+  // The journal assigns the runs of an agent only to its hosts.
+  'journal.attend': open,
+  'journal.share': open,
+  'journal.leave': open,
+
+  'schedules.set': bySchedule,
+  'schedules.pause': bySchedule,
+  'schedules.resume': bySchedule,
+  'schedules.trigger': bySchedule,
+  'schedules.delete': bySchedule,
+  'schedules.deleteAll': ({ prefix }, sender) =>
+    ofPrefix(alarmsPrefix.startsWith(prefix) ? '' : ownerOfSchedule(prefix), sender),
+  'schedules.fire': byFiring,
+  'schedules.stall': byFiring,
+  'schedules.ring': ({ token }, sender) => ofSchedule(alarmOfCall(sender.rows, token), sender),
+  'schedules.follow': ({ token }, sender) => byFiring({ name: alarmOfCall(sender.rows, token) ?? '' }, sender),
+
+  'tasks.take': byWorker,
+  'tasks.exchange': byWorker,
+  'tasks.add': byQueue,
+  'tasks.pause': byQueue,
+  'tasks.limit': byQueue,
+  'tasks.deleteEnded': byQueue,
+  'tasks.answer': byTask,
+  'tasks.cancel': byTask,
+  'tasks.delete': byTask,
+  'tasks.retry': byRetry,
+  'tasks.hasten': byRetry,
+  'tasks.leave': open,
+  'tasks.renew': open,
+  'tasks.finish': open,
+  'tasks.fail': open,
+  'tasks.giveBack': open,
+  'tasks.ask': open,
+
+  'streams.open': byParts,
+  'streams.append': byParts,
+  'streams.write': byParts,
+  'streams.advance': byParts,
+  'streams.close': byParts,
+  'streams.delete': byName,
+  'streams.deleteReader': byName,
+  'streams.deleteAll': ({ prefix }, sender) => ofPrefix(prefix, sender),
+
+  'documents.append': byName,
+  'documents.compact': byName,
+  'documents.delete': byName,
+  'documents.exempt': ({ names }, sender) => ofNames(names, sender),
+  'documents.mark': ({ name }, sender) => ofPrefix(name, sender),
+  'documents.disown': ({ name, scope }, sender) => ofPrefix(scope === 'agent' ? `${name}/` : name, sender),
+};
+
+/** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
+const openReducers = [
+  ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
+  ...['auction', 'barrier', 'proposals'],
+];
+
+/** Returns whether the guard has been told what to do with commands of this kind. @internal */
+export const isDecided = (kind: string): boolean =>
+  Object.hasOwn(checks, kind) || openReducers.includes(kind.slice(0, kind.indexOf('.')));
+
+/** Returns a refusal if the sender may not give this command, which has passed its reducer's schema. */
+export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {
+  const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
+  if (check === undefined || check === open || sender.rows.first(hostRules, []) === undefined) return undefined;
+  return check(command, sender);
+}
