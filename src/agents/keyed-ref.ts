@@ -14,6 +14,7 @@ import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import type { AgentId } from '../base/value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
+import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
 import { maxKeyBytes } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
@@ -107,25 +108,29 @@ const isHostLost = (error: unknown): boolean =>
   isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
 
 function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unknown> {
-  const attach = (idempotencyKey: string): WorkflowRun<never> => {
-    checked(keyArgument, { idempotencyKey });
-    const run = callee.parts.workflows.get<never>(runIdOf(callee.id, method, idempotencyKey));
+  const runAt = (agent: AgentId, idempotencyKey: string): WorkflowRun<never> => {
+    const run = callee.parts.workflows.get<never>(runIdOf(agent, method, idempotencyKey));
     // Waiting for the result can close a cycle, like a call.
     const result: typeof run.result = async (options) => {
       const { signal } = checkCall('result', orderingArguments, options);
       const call = { method, idempotencyKey, ...(signal && { signal }) };
       const wait = (watched?: CallOptions): Promise<never> => run.result({ ...options, signal: watched?.signal });
-      return callee.parts.messaging.watchCall?.(callee.id, call, wait) ?? wait(call);
+      return callee.parts.messaging.watchCall?.(agent, call, wait) ?? wait(call);
     };
     return { ...run, result };
   };
   const start = async (message: unknown, options: StartCallOptions | undefined): Promise<WorkflowRun<never>> => {
     const { idempotencyKey = newKey(callee) } = checkCall('start', startArguments, options);
-    await callMaybeDurable(callee, message, { ...options, idempotencyKey, method: method + startSuffix });
-    return attach(idempotencyKey);
+    // A fallback may take the call.
+    let taker = callee.id;
+    const onAnswered = ({ agent }: AnsweredBy): void => {
+      taker = agent;
+    };
+    await callMaybeDurable(callee, message, { ...options, idempotencyKey, onAnswered, method: method + startSuffix });
+    return runAt(taker, idempotencyKey);
   };
   return {
-    attach,
+    attach: (idempotencyKey) => runAt(callee.id, checked(keyArgument, { idempotencyKey }).idempotencyKey),
     start(message, options, ...further: unknown[]) {
       callee.checkSend(callee.id, { ...options, method: method + startSuffix }, hasExtraArgument(options, further));
       return start(message, options);

@@ -64,7 +64,7 @@ import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
-import { kindOfId } from './sleep/kinds.ts';
+import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
@@ -116,6 +116,7 @@ export class MeshAgents implements Agents {
   readonly namedValues: () => NamedValue[];
   /** What the hosts of each kind say about it. */
   readonly hosts: KindHosts;
+  readonly sleepingKinds: SleepingKinds;
   readonly [deploys]: Deploys;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
@@ -177,6 +178,7 @@ export class MeshAgents implements Agents {
         start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
       },
     });
+    this.sleepingKinds = this.#sleep.kinds;
     this[deploys] = new Deploys({
       ...parts,
       workers: [parts.workflows.worker, this.#runs.worker],

@@ -6,6 +6,7 @@
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
 import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
+import type { SleepingKinds } from '../agents/sleep/kinds.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
@@ -212,6 +213,9 @@ export async function assemble<Custom>(
     membership,
     messaging,
     variables: variables.variables,
+    client: coordination.store.client,
+    workflows: () => workflows,
+    kinds: (): SleepingKinds | undefined => ('sleepingKinds' in supervised ? supervised.sleepingKinds : undefined),
     quotas: coordination.quotas,
     onCoordinationLatency: (listener) => coordination.store.client.onLatency(listener),
     replicationLag,

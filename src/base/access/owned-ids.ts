@@ -28,6 +28,10 @@ export const callKeyOf = (subject: string | undefined, key: string): string =>
 export const runIdOf = (agent: AgentId, method: string, key: string): string =>
   `${agentInIds(agent)}/${short(method)}:${short(key)}`;
 
+/** Reports whether a reply is the id of a run of that method. */
+export const isRunOf = (reply: unknown, agent: AgentId, method: string): reply is string =>
+  typeof reply === 'string' && reply.startsWith(`${agentInIds(agent)}/${short(method)}:`);
+
 /** Returns the `agentInIds` of a durable call, or undefined for another run. */
 export function agentOfRun(id: string): string | undefined {
   const slash = id.lastIndexOf('/');

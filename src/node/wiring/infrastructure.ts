@@ -1,6 +1,12 @@
 /** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
 
+import { kindOfId, type SleepingKinds } from '../../agents/sleep/kinds.ts';
+import { ignoring } from '../../base/catching.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import type { AgentId } from '../../base/value.ts';
+import { equalValues } from '../../crdt/registry/criteria.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { Quotas } from '../../protocols/coordination/primitives/quotas/quotas.ts';
 import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';
@@ -10,9 +16,12 @@ import type { InfrastructureTools } from '../../protocols/infrastructure/tools.t
 import { CapacityMeter } from '../../protocols/membership/capacity-meter.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import { Repeats } from '../../protocols/messaging/repeats.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
 import type { Variables } from '../../protocols/variables/variables.ts';
+import type { Workflows } from '../../work/workflows/workflows.ts';
 import type { Assembly } from '../parts.ts';
 import { metricSources } from './metrics.ts';
 
@@ -22,6 +31,10 @@ export interface InfrastructureParts {
   readonly membership: Membership;
   readonly messaging: LocalMessaging;
   readonly variables: Variables;
+  readonly client: CommandClient;
+  /** These two are built later. A node that holds only its zone knows no kinds. */
+  readonly workflows: () => Pick<Workflows, 'get'>;
+  readonly kinds: () => SleepingKinds | undefined;
   readonly quotas: Quotas | undefined;
   readonly onCoordinationLatency: (listener: (ms: number) => void) => () => void;
   /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
@@ -33,12 +46,16 @@ export function infrastructureOver<Custom>(
   parts: InfrastructureParts,
 ): MeshInfrastructure {
   const { entries, registry, membership, messaging, variables, quotas, onCoordinationLatency, replicationLag } = parts;
+  // A breaker's wait for a run is no part of the step or the trace that has started it.
+  const context = new OwnContext();
   const store: InfrastructureTools = {
     entries,
     clock,
     rng,
     liars: options.membership.liars,
     registry,
+    sleeping: (id) => (messaging.sendQueues.waker?.mayWake(id) ? knownAsleep(id, parts.kinds()) : undefined),
+    resultOf: (run, signal) => context.run(() => parts.workflows().get(run).result({ signal }), undefined),
     messaging,
     onError,
   };
@@ -61,11 +78,23 @@ export function infrastructureOver<Custom>(
         warnOnce(options.logger),
       ),
       monitors: new Monitors({ ...store, metrics, onAlert: (alert) => events.emit('alert', alert) }),
+      repeats: new Repeats({
+        mayBeDurable: (id) => parts.kinds()?.mayBeDurable(kindOfId(id)) ?? messaging.sendQueues.takes(id),
+        isStored: (id) => parts.client.query({ kind: 'journal.get', id }).then(({ ok }) => ok, ignoring(isExpected)),
+      }),
       clock,
       onError: (error) => onError(error, "listener of 'infrastructure.onCall'"),
     },
     (policy) => messaging.setPolicy(policy),
   );
+}
+
+/** The capabilities are known unless a deploy is changing them. */
+function knownAsleep(id: AgentId, kinds: SleepingKinds | undefined): Partial<AgentRecord> {
+  const kind = kindOfId(id);
+  const [capabilities, ...others] = kinds?.hosts.of(kind).map((host) => host.capabilities) ?? [];
+  const isKnown = capabilities !== undefined && others.every((other) => equalValues(other, capabilities));
+  return { id, kind, ...(isKnown && { capabilities }) };
 }
 
 function largest(values: readonly number[]): number | undefined {

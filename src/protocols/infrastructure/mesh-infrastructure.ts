@@ -4,6 +4,7 @@ import { current } from '../../base/deprecated.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { callListener } from '../../base/runtime/emitter.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds, type CallPolicy } from '../messaging/call-policy.ts';
+import type { Repeats } from '../messaging/repeats.ts';
 import type { BreakerOptions, CircuitBreaker } from './breaker/breaker.ts';
 import type { Breakers } from './breaker/breakers.ts';
 import type { EndedCall, Infrastructure, InfrastructureStatus } from './infrastructure.ts';
@@ -16,6 +17,7 @@ interface InfrastructureParts {
   readonly breakers: Breakers;
   readonly limiters: Limiters;
   readonly monitors: Monitors;
+  readonly repeats: Repeats;
   readonly clock: Pick<Clock, 'now'>;
   /** Receives exceptions from listeners. */
   readonly onError: (error: unknown) => void;
@@ -90,13 +92,21 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     this.#parts.breakers.stop();
   }
 
+  get repeats(): Repeats | undefined {
+    return this.#protects ? this.#parts.repeats : undefined;
+  }
+
+  needsRecord(attempt: AttemptInfo): boolean {
+    return this.#parts.breakers.needsRecord(attempt) || this.#parts.limiters.needsRecord(attempt);
+  }
+
   /**
    * Admits an attempt. Breakers come first, so that a rejected call uses no tokens.
    * Monitors come last, so that waiting for a limit does not count as the agent's latency.
    */
   admit(attempt: AttemptInfo): AttemptEnd | undefined | Promise<AttemptEnd | undefined> {
     const { breakers, limiters, monitors } = this.#parts;
-    const ended = breakers.admit(attempt);
+    const ended = attempt.isRepeat ? undefined : breakers.admit(attempt);
     const admitted = (): AttemptEnd | undefined =>
       bothEnds(bothEnds(ended, monitors.admit(attempt)), this.#reportEnd(attempt));
     const refused = (error: unknown): never => {
@@ -105,7 +115,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     };
     let turn: Promise<void> | undefined;
     try {
-      turn = limiters.admit(attempt);
+      turn = attempt.isRepeat ? undefined : limiters.admit(attempt);
     } catch (error) {
       return refused(error);
     }

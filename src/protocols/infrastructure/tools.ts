@@ -11,6 +11,10 @@ export interface InfrastructureTools extends NotifierTools {
   /** The number of malicious nodes to tolerate (`membership.liars`). */
   readonly liars: number;
   readonly registry: { lookup(id: AgentId): AgentRecord | undefined };
+  /** Returns the fields that an agent which is asleep will have in its record, as far as its kind tells. */
+  readonly sleeping?: (id: AgentId) => Partial<AgentRecord> | undefined;
+  /** Waits for the result of a run, like its handle. */
+  readonly resultOf?: (run: string, signal: AbortSignal) => Promise<unknown>;
   /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }

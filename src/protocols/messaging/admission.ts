@@ -9,26 +9,45 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallPolicy } from './call-policy.ts';
+import { calledMethod } from './durable-calls.ts';
 import type { Outgoing } from './outgoing.ts';
+import { readTicket } from './receipts.ts';
 
 /** Maximum number of fallback agents tried for one open breaker. */
 const maxFallbacks = 16;
 
 /** Asks the policy to admit an attempt. Throws, or rejects, with the policy's error if it does not. */
-export function admit(policy: CallPolicy, outgoing: Outgoing, insteadOf: unknown): ReturnType<CallPolicy['admit']> {
+export function admit(
+  policy: CallPolicy,
+  outgoing: Outgoing,
+  insteadOf: unknown,
+  isRepeat: boolean,
+): ReturnType<CallPolicy['admit']> {
   const { agent, method, deadlineAt, signal, scope } = outgoing;
-  if (scope === undefined)
-    return policy.admit(insteadOf === undefined ? outgoing : { agent, method, deadlineAt, signal, insteadOf });
+  if (scope === undefined && insteadOf === undefined && !isRepeat) return policy.admit(outgoing);
   return policy.admit({
     agent,
     method,
     deadlineAt,
     insteadOf,
+    isRepeat,
     // Aborting the enclosing handler also ends the wait for admission. The signal is lazy because it is rarely read.
     get signal() {
-      return firstOf(scope.signal, signal);
+      return scope === undefined ? signal : firstOf(scope.signal, signal);
     },
   });
+}
+
+/**
+ * Reports whether no other agent can stand in for the one that a message names:
+ * - The receipt for a message of an outbox names its agent, so another agent could run it a second time.
+ * - An alarm is the agent's own. Its sender has a name that no agent can have.
+ * - A durable method whose name begins with `$` asks for the agent's own vote or bid.
+ */
+export function isPersonal(outgoing: Outgoing): boolean {
+  const { idempotencyKey, callerAgent, method } = outgoing;
+  if (readTicket(idempotencyKey) !== undefined || callerAgent?.startsWith('quorate\t')) return true;
+  return method.startsWith('$') && calledMethod(outgoing) !== method;
 }
 
 /**

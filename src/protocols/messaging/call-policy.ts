@@ -6,6 +6,7 @@
 
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { Repeats } from './repeats.ts';
 
 export interface AttemptInfo {
   readonly agent: AgentId;
@@ -17,20 +18,22 @@ export interface AttemptInfo {
   readonly signal: AbortSignal | undefined;
   /** If this attempt goes to a fallback: the error of the open breaker that redirected it. */
   readonly insteadOf?: unknown;
+  /** The attempt repeats a durable call that was admitted before, so it runs nothing. */
+  readonly isRepeat?: boolean;
 }
 
 /**
  * Called exactly once when an admitted attempt ends, with undefined on success. A cast ends when it is in the mailbox.
- * A stream ends after its last item, or when its reader stops. Must not throw.
+ * A stream ends after its last item, or when its reader stops. A call that has succeeded gives its reply. Must not throw.
  */
-export type AttemptEnd = (error: unknown) => void;
+export type AttemptEnd = (error: unknown, reply?: unknown) => void;
 
 /** Combines two callbacks into one that calls both. */
 export function bothEnds(one: AttemptEnd | undefined, other: AttemptEnd | undefined): AttemptEnd | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  return (error) => {
-    one(error);
-    other(error);
+  return (error, reply) => {
+    one(error, reply);
+    other(error, reply);
   };
 }
 
@@ -44,6 +47,10 @@ export interface CallPolicy {
    * - Returns a promise if the attempt must wait. The promise settles in one of the ways above.
    */
   admit(attempt: AttemptInfo): AttemptEnd | undefined | Promise<AttemptEnd | undefined>;
+  /** Reports whether `admit` needs the record of an agent that is not registered now. The attempt then waits for it. */
+  needsRecord?(attempt: AttemptInfo): boolean;
+  /** Undefined while the policy refuses nothing. */
+  readonly repeats?: Repeats | undefined;
 }
 
 /** Describes which agent answered a call. Passed to the `onAnswered` option. */

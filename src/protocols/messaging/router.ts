@@ -12,7 +12,7 @@ import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
-import { admit, fallbacksOf, tryFallbacks } from './admission.ts';
+import { admit, fallbacksOf, isPersonal, tryFallbacks } from './admission.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';
@@ -26,7 +26,7 @@ import { LocalStream } from './local-stream.ts';
 import { ManagedAgents, type ReplicaCriteria } from './managed-agents.ts';
 import { invitesRetry, isUndelivered, notDelivered, rejected } from './outcome.ts';
 import { checkAgentId, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
-import { readTicket } from './receipts.ts';
+import type { KeyedCall } from './repeats.ts';
 import { type QueuedMessage, SendQueues } from './send-queues.ts';
 import type { AgentFinder } from './to-all.ts';
 
@@ -83,6 +83,8 @@ class Progress {
   insteadOf: unknown;
   /** Whether other replicas are left to try. */
   hasSubstitutes = false;
+  /** Set while a policy applies to a call that may be durable. */
+  call: KeyedCall | undefined;
 }
 
 export class Router {
@@ -100,6 +102,8 @@ export class Router {
   readonly #clock: Clock;
   readonly #registry: AgentLocator;
   readonly #dispatcher: Dispatcher;
+  /** The number of attempts that wait for the record of each agent. */
+  readonly #awaitingRecord = new Map<AgentId, number>();
 
   constructor(host: RouterHost) {
     this.#host = host;
@@ -309,14 +313,14 @@ export class Router {
     const send: Send<Reply> = (outgoing, end) =>
       new Promise((resolve, reject) => {
         const succeed = (reply: Reply): void => {
-          end?.(undefined);
+          end?.(undefined, reply);
           resolve(reply);
         };
         this.#sendCall(outgoing, succeed, reject);
       });
     // The common case saves a promise, which is a large part of what a closed breaker costs.
     if (retries === 0 && typeof target === 'string' && this.replicas(target) === undefined) {
-      return this.#once(request, target, true, send, new Progress());
+      return this.#attemptAt(request, target, true, send, new Progress());
     }
     return this.#repeat(request, retries, send);
   }
@@ -329,42 +333,83 @@ export class Router {
     });
   }
 
-  /** Makes one attempt, or tries the fallbacks if the agent's breaker is open. */
-  async #once<Result>(
+  /** Makes one attempt at the agent, or tries the fallbacks if its breaker is open. */
+  #attemptAt<Result>(
     request: Request,
     agent: AgentId,
     withFallbacks: boolean,
     send: Send<Result>,
     progress: Progress,
   ): Promise<Result> {
+    const repeats = this.policy?.repeats;
+    progress.call = repeats?.callOf(agent, request.options);
+    const attempt = (taker: AgentId | undefined): Promise<Result> =>
+      taker === undefined
+        ? this.#once(request, agent, withFallbacks ? 'first' : 'only', send, progress)
+        : this.#once(request, taker, 'repeat', send, progress);
+    const taker = progress.call && repeats?.takerOf(progress.call);
+    return taker instanceof Promise ? taker.then(attempt) : attempt(taker);
+  }
+
+  /** Only a `first` attempt may go to a fallback. A `repeat` goes to an agent that has taken the call before. */
+  async #once<Result>(
+    request: Request,
+    agent: AgentId,
+    sort: 'first' | 'only' | 'repeat',
+    send: Send<Result>,
+    progress: Progress,
+  ): Promise<Result> {
     const { message, beganAt, options, scope } = request;
+    const { policy } = this;
     const outgoing = new Outgoing(this.#self, agent, message, beganAt, request.deadlineFor(agent), options, scope);
     outgoing.hasSubstitutes = progress.hasSubstitutes;
     let end: AttemptEnd | undefined;
     try {
       this.#checkOpen(outgoing);
-      const admitted = this.policy && admit(this.policy, outgoing, progress.insteadOf);
+      // A later message must not overtake one that waits.
+      if (this.#awaitingRecord.has(agent) || policy?.needsRecord?.(outgoing)) await this.#untilRegistered(outgoing);
+      const admitted = policy && admit(policy, outgoing, progress.insteadOf, sort === 'repeat');
       if (admitted instanceof Promise) {
         end = await admitted;
         this.#checkOpen(outgoing);
       } else end = admitted;
     } catch (error) {
       end?.(error);
-      // The receipt for a message of an outbox names its agent, so another agent could run it a second time.
-      const mayFallBack = withFallbacks && readTicket(options?.idempotencyKey) === undefined;
-      const fallbacks = mayFallBack ? fallbacksOf(error) : undefined;
+      const fallbacks = sort === 'first' && !isPersonal(outgoing) ? fallbacksOf(error) : undefined;
       if (fallbacks === undefined || fallbacks.length === 0) throw error;
-      progress.insteadOf = error;
-      return tryFallbacks(error, fallbacks, (fallback) => this.#once(request, fallback, false, send, progress));
+      // Another node, or an earlier process, may have sent the call before.
+      const takers = progress.call ? await policy?.repeats?.storedAt(progress.call, [agent, ...fallbacks]) : [];
+      if (takers === undefined) throw error;
+      if (takers[0] !== agent) progress.insteadOf = error;
+      if (takers[0] !== undefined) return this.#once(request, takers[0], 'repeat', send, progress);
+      return tryFallbacks(error, fallbacks, (fallback) => this.#once(request, fallback, 'only', send, progress));
     }
     progress.attempts += 1;
+    const { call } = progress;
+    if (call !== undefined) policy?.repeats?.note(call, agent);
     try {
       const result = await send(outgoing, end);
       this.#reportAnswer(request, agent, progress);
       return result;
     } catch (error) {
       end?.(error);
+      const isUntaken = isQuorateError(error, 'REJECTED') || isQuorateError(error, 'NOT_DELIVERED');
+      if (call !== undefined && isUntaken && sort !== 'repeat') policy?.repeats?.forget(call);
       throw error;
+    }
+  }
+
+  /** Wakes the agent, or waits until it runs again. */
+  async #untilRegistered(outgoing: Outgoing): Promise<void> {
+    const { agent } = outgoing;
+    const counts = this.#awaitingRecord;
+    counts.set(agent, (counts.get(agent) ?? 0) + 1);
+    try {
+      await (this.sendQueues.takes(agent) ? this.sendQueues.awake(outgoing) : this.managed.absence(outgoing));
+    } finally {
+      const left = (counts.get(agent) ?? 0) - 1;
+      if (left > 0) counts.set(agent, left);
+      else counts.delete(agent);
     }
   }
 
@@ -388,7 +433,7 @@ export class Router {
       try {
         // After an unknown outcome, only the same agent can deduplicate the key. Another agent would run the call
         // again.
-        return await this.#once(request, agent, unknown === undefined, send, progress);
+        return await this.#attemptAt(request, agent, unknown === undefined, send, progress);
       } catch (error) {
         // A fallback's failure is final: only the fallback knows the key, and the original agent's breaker is open.
         if (progress.insteadOf !== undefined) throw error;
@@ -425,9 +470,11 @@ export class Router {
     return true;
   }
 
-  #reportAnswer({ options, target }: Request, agent: AgentId, { insteadOf, attempts }: Progress): void {
+  #reportAnswer({ options, target }: Request, agent: AgentId, { insteadOf, attempts, call }: Progress): void {
     if (options?.onAnswered === undefined) return;
-    const fallbackFor = insteadOf === undefined ? undefined : target;
+    // The repeat of a call goes straight to the fallback that took it.
+    const isFallback = insteadOf !== undefined || (call !== undefined && agent !== call.agent);
+    const fallbackFor = isFallback ? target : undefined;
     const onError = (error: unknown): void => this.#host.onError(error, 'onAnswered of a call');
     callListener(options.onAnswered, [{ agent, fallbackFor, attempts }], onError);
   }

@@ -402,3 +402,24 @@ describe('the tools of a chatAgent', () => {
     expect(JSON.stringify([t.page.messages, await t.chats().messages('ada')])).not.toContain('secret');
   });
 });
+
+describe('the turns of a chatAgent', () => {
+  it('count towards a limit, also when they wake their chat', async () => {
+    await using t = await setUp();
+    const limit = { id: 'turns', requestsPerSecond: 0.01, burst: 1, scope: 'node' } as const;
+    t.mesh.infrastructure.rateLimiter({ ...limit, agent: { kind: 'chat' }, method: 'turn' });
+    await t.page.sendMessage({ text: 'one' });
+    const body = JSON.stringify({ messages: [user('two')] });
+    const refused = await t.chats().respond('bob', new Request('http://localhost/', { method: 'POST', body }));
+    expect([refused.status, Number(refused.headers.get('retry-after')) > 90]).toEqual([429, true]);
+    expect(t.model.doStreamCalls).toHaveLength(1);
+  });
+
+  it("show the fallback's answer while a breaker is open", async () => {
+    await using t = await setUp();
+    t.mesh.infrastructure.circuitBreaker({ agent: 'chat/ada', method: 'turn', fallbackAgents: ['chat/spare'] }).trip();
+    await t.page.sendMessage({ text: 'one' });
+    expect(shown(t.page.messages)).toEqual(['one', 'Re: one']);
+    expect([await t.stored(), shown(await t.chats().messages('spare'))]).toEqual([[], ['one', 'Re: one']]);
+  });
+});

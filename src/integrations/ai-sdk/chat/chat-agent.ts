@@ -142,6 +142,12 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
       const response = await serve(chat, request).catch((error: unknown) => {
         if (!isQuorateError(error)) throw error;
         if (error.code === 'UNSUPPORTED_VALUE') return refusal(400, 'The message has a value that cannot be stored.');
+        if (error.data['reason'] === 'rate-limited') {
+          const seconds = Math.ceil(Number(error.data['retryAfterMs'] ?? 0) / 1_000);
+          return refusal(429, 'The chat has too many requests. Please try again later.', {
+            'retry-after': `${seconds}`,
+          });
+        }
         warnUnless(`The chat '${chat.id}'`, 'STOPPED')(error);
         return refusal(503, `The chat is not available (${error.code}). Please try again later.`);
       });

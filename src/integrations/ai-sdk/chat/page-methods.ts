@@ -1,5 +1,6 @@
 /** What a page may do with its chat, through `respond` or as a client. A client may send these methods any value. */
 import * as v from 'valibot';
+import { agentInIds, agentOfRun } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
 import { checked, wholeFrom } from '../../../base/checks/arguments.ts';
 import { type DurableMethod, isQuorateError, type Mesh, type QueryContext, type WorkflowRun } from '../../../index.ts';
@@ -27,7 +28,9 @@ interface Turns {
 
 export async function startTurn(chat: Turns, turn: Turn): Promise<OpenAnswer> {
   const run = await chat.turn.start(turn, { idempotencyKey: checkedKey(turn.id + (turn.subject ?? '')) });
-  return openAnswer(chat.id, run.id);
+  // The run is another chat's if a breaker has sent the turn to a fallback.
+  const taker = agentOfRun(run.id) ?? chat.id;
+  return openAnswer(taker === agentInIds(chat.id) ? chat.id : taker, run.id);
 }
 
 type PageContext = QueryContext<ChatState, Conversation>;

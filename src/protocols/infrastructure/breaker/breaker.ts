@@ -18,9 +18,12 @@ export type CallVerdict = 'success' | 'failure' | 'ignore';
 
 /** Use the same options on all nodes that share a breaker. Otherwise their probe schedules differ. */
 export interface BreakerOptions {
-  /** The id of the protected agent, or criteria. Each matching agent has its own state. */
+  /**
+   * The id of the protected agent, or criteria. Each matching agent has its own state. A sleeping agent is matched by
+   * its id, kind and capabilities. If the criteria also name other fields, it is woken first.
+   */
   readonly agent: AgentId | Criteria;
-  /** Protects only calls of this method. Default: all methods, counted together. */
+  /** Protects only calls of this method, also those made with `start`. Default: all methods, counted together. */
   readonly method?: string | undefined;
   /** Distinguishes breakers on the same agent. Must be equal on all nodes. Default: derived from agent and method. */
   readonly id?: string | undefined;
@@ -45,7 +48,15 @@ export interface BreakerOptions {
   readonly slowCallMs?: number | undefined;
   /** The nodes that share the breaker. Default `'cluster'`. */
   readonly scope?: Scope | undefined;
-  /** Agents to try in order while the breaker is open, until one accepts the call. Its failure is final. */
+  /**
+   * Agents to try in order while the breaker is open, until one accepts the call. Its failure is final. Alarms,
+   * invitations to vote or bid, and messages of an outbox never go to a fallback.
+   *
+   * @remarks
+   * `start` returns the run of the agent that took the call, and `attach` finds it only at that agent. The repeat of a
+   * durable call goes to the same agent as the first attempt. There is one exception: once the breaker has closed, only
+   * the process that sent a call to a fallback knows that, and only for its latest 10,000 calls.
+   */
   readonly fallbackAgents?: readonly AgentId[] | undefined;
   /**
    * Decides how a call counts. `error` is undefined if the call succeeded.
@@ -108,6 +119,11 @@ export interface BreakerCall extends Disposable {
  * `reset` and `trip` throw `STOPPED` after disposal.
  *
  * @remarks
+ * A durable call that is made with `start`, or by an alarm, counts when its run ends. As a probe, it succeeds unless it
+ * fails within the call's timeout. A breaker follows at most 256 such runs. A repeat under the same key does not count.
+ * The validators' nodes make the calls of alarms and schedules, and a client's node makes its calls, so create the
+ * breaker there too.
+ *
  * A successful probe closes the breaker on all nodes. Probes are real calls, so recovery takes longer with few calls.
  * Each side of a partition sends its own probe, and so may nodes whose clocks differ by more than 250 ms.
  *

@@ -3,6 +3,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds } from '../../messaging/call-policy.ts';
 import { Instances } from '../../sharing/instances.ts';
+import { knownOf } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { BreakerChange, BreakerOptions, BreakerStatus, CircuitBreaker } from './breaker.ts';
 import { MeshBreaker } from './mesh-breaker.ts';
@@ -41,12 +42,18 @@ export class Breakers {
     const named = this.#byAgent.get(attempt.agent);
     if (named !== undefined) for (const breaker of named) end = pass(end, breaker, attempt);
     if (this.#byCriteria.length > 0) {
-      const record = this.#tools.registry.lookup(attempt.agent);
-      if (record !== undefined) {
-        for (const breaker of this.#byCriteria) if (breaker.agents.includes(record)) end = pass(end, breaker, attempt);
-      }
+      const known = knownOf(this.#tools, attempt.agent);
+      for (const breaker of this.#byCriteria) if (breaker.agents.includes(known)) end = pass(end, breaker, attempt);
     }
     return attempt.insteadOf === undefined ? end : this.#countingFallback(attempt.insteadOf, end);
+  }
+
+  /** See `CallPolicy.needsRecord`. */
+  needsRecord(attempt: AttemptInfo): boolean {
+    return this.#byCriteria.some(
+      (breaker) =>
+        breaker.covers(attempt) && breaker.agents.includes(knownOf(this.#tools, attempt.agent)) === undefined,
+    );
   }
 
   status(): BreakerStatus[] {
@@ -62,9 +69,9 @@ export class Breakers {
     const id = refusal instanceof QuorateError ? refusal.data['breaker'] : undefined;
     const breaker = typeof id === 'string' ? this.#breakers.get(id) : undefined;
     if (breaker === undefined) return end;
-    return (error) => {
+    return (error, reply) => {
       if (error === undefined) breaker.countFallback();
-      end?.(error);
+      end?.(error, reply);
     };
   }
 

@@ -1,5 +1,6 @@
 /** One breaker: its options, and the state of each agent it protects. */
 
+import { isRunOf } from '../../../base/access/owned-ids.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../../base/checks/known-names.ts';
 import { current } from '../../../base/deprecated.ts';
@@ -7,9 +8,10 @@ import { isDeclined, isQuorateError, isRateLimited, QuorateError } from '../../.
 import { Emitter, ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
+import { calledMethod } from '../../messaging/durable-calls.ts';
 import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../messaging/outcome.ts';
 import { rejected } from '../../messaging/outcome.ts';
-import { type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
+import { coversMethod, type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import { type Admission, AgentBreaker, type AgentBreakerHost } from './agent-breaker.ts';
 import type {
@@ -21,6 +23,7 @@ import type {
   CircuitBreaker,
 } from './breaker.ts';
 import type { BreakerConfig } from './options.ts';
+import { StartedRuns } from './started-runs.ts';
 
 /** The maximum number of agents that one breaker tracks. Idle agents are evicted first. */
 const maxAgents = 10_000;
@@ -34,6 +37,7 @@ export class MeshBreaker implements CircuitBreaker {
   readonly #emitter: Emitter<{ change: BreakerChange }>;
   readonly #host: AgentBreakerHost;
   readonly #onDispose: () => void;
+  readonly #started: StartedRuns | undefined;
   #sweepAt = firstSweepAt;
   #disposed = false;
   #refused = 0;
@@ -49,6 +53,7 @@ export class MeshBreaker implements CircuitBreaker {
     this.id = config.id;
     this.agents = protectedAgents(config.agent);
     this.#onDispose = onDispose;
+    this.#started = tools.resultOf && new StartedRuns(tools.clock, tools.resultOf);
     this.#emitter = new Emitter((error) => tools.onError(error, `listener of breaker '${config.id}'`));
     const untold: BreakerChange[] = [];
     this.#host = {
@@ -70,13 +75,23 @@ export class MeshBreaker implements CircuitBreaker {
     if (this.agents.id !== undefined) this.#agentBreaker(this.agents.id);
   }
 
+  covers(attempt: AttemptInfo): boolean {
+    return !this.#disposed && coversMethod(this.#host.options.method, attempt);
+  }
+
   admit(attempt: AttemptInfo): AttemptEnd | undefined {
-    const { method } = this.#host.options;
-    if (this.#disposed || (method !== undefined && attempt.method !== method)) return undefined;
+    if (!this.covers(attempt)) return undefined;
     const breaker = this.#byAgent.get(attempt.agent) ?? this.#agentBreaker(attempt.agent);
     const startedAt = this.#host.tools.clock.now();
     const admission = this.#pass(breaker, attempt.deadlineAt);
-    return (error) => breaker.ended(admission, this.#verdict(error, attempt, startedAt));
+    const end: AttemptEnd = (error) => breaker.ended(admission, this.#verdict(error, attempt, startedAt));
+    const started = this.#started;
+    if (started === undefined || !attempt.agent.includes('/')) return end;
+    // A start, and the call of an alarm, are answered with the id of a run that has yet to end.
+    return (error, reply) =>
+      !this.#disposed && isRunOf(reply, attempt.agent, calledMethod(attempt))
+        ? started.follow(reply, attempt, admission.probe !== undefined, end)
+        : end(error);
   }
 
   begin(agent?: AgentId): BreakerCall {
@@ -150,6 +165,7 @@ export class MeshBreaker implements CircuitBreaker {
     this.#disposed = true;
     for (const breaker of this.#byAgent.values()) breaker.stop();
     this.#byAgent.clear();
+    this.#started?.stop();
     this.#onDispose();
   }
 
@@ -202,8 +218,9 @@ export class MeshBreaker implements CircuitBreaker {
     this.#byAgent.delete(agent);
   }
 
-  #verdict(error: unknown, { agent, method }: AttemptInfo, startedAt: number): CallVerdict {
-    const { classify, slowCallMs } = this.#host.options;
+  #verdict(error: unknown, attempt: AttemptInfo, startedAt: number): CallVerdict {
+    const { classify, slowCallMs, method = calledMethod(attempt) } = this.#host.options;
+    const { agent } = attempt;
     let verdict = classifyOutcome(error);
     const durationMs = this.#host.tools.clock.now() - startedAt;
     if (classify !== undefined) {

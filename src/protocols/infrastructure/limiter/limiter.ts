@@ -60,8 +60,16 @@ export interface RateLimiterOptions {
    * keys is hardly limited. Default 10,000.
    */
   readonly maxKeys?: number | undefined;
-  /** Limits calls to this agent, or to all agents that match. Default: none; you call the limiter yourself. */
+  /**
+   * Limits this node's calls to this agent, or to all agents that match. Default: none; you call the limiter yourself.
+   *
+   * @remarks
+   * A sleeping agent is matched by its id, kind and capabilities. If the criteria also name other fields, it is woken
+   * first. The repeat of a durable call under the same key takes no further token on the same node. The validators'
+   * nodes make the calls of alarms and schedules, and a client's node makes its calls, so create the limit there too.
+   */
   readonly agent?: AgentId | Criteria | undefined;
+  /** Limits only calls of this method, also those made with `start`. Default: all methods. */
   readonly method?: string | undefined;
   /**
    * What a protected call does when no tokens are left: wait in a queue, or fail with `REJECTED` (reason

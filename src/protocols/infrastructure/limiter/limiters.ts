@@ -7,8 +7,10 @@ import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
 import type { AttemptInfo } from '../../messaging/call-policy.ts';
+import { calledMethod } from '../../messaging/durable-calls.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
+import { coversMethod, knownOf } from '../protected-agents.ts';
 import type { LimitersTools } from '../tools.ts';
 import { calendarOf } from './calendar.ts';
 import { configKey, configPrefix, limitKey, parseConfig, type SharedConfig } from './limit-entries.ts';
@@ -105,7 +107,7 @@ export class Limiters {
   admit(attempt: AttemptInfo): Promise<void> | undefined {
     if (this.#onCalls.length === 0) return undefined;
     const wanted: readonly Token[] = this.#onCalls
-      .filter((limiter) => this.#applies(limiter, attempt))
+      .filter((limiter) => this.#applies(limiter, attempt) === true)
       .map((limiter) => ({ limiter, key: keyOf(limiter, attempt) }));
     const taken: Token[] = [];
     try {
@@ -126,6 +128,11 @@ export class Limiters {
     }
     keep(taken);
     return undefined;
+  }
+
+  /** See `CallPolicy.needsRecord`. */
+  needsRecord(attempt: AttemptInfo): boolean {
+    return this.#onCalls.some((limiter) => this.#applies(limiter, attempt) === undefined);
   }
 
   status(): RateLimiterStatus[] {
@@ -155,11 +162,10 @@ export class Limiters {
     }
   }
 
-  #applies({ config, agents }: MeshLimiter, { agent, method }: AttemptInfo): boolean {
-    if (config.method !== undefined && config.method !== method) return false;
-    if (agents?.id !== undefined) return agents.id === agent;
-    const record = this.#tools.registry.lookup(agent);
-    return record !== undefined && agents?.includes(record) === true;
+  /** Returns undefined if only the agent's record can tell. */
+  #applies({ config, agents }: MeshLimiter, attempt: AttemptInfo): boolean | undefined {
+    if (agents === undefined || !coversMethod(config.method, attempt)) return false;
+    return agents.id === undefined ? agents.includes(knownOf(this.#tools, attempt.agent)) : agents.id === attempt.agent;
   }
 
   #remove(id: string): void {
@@ -174,11 +180,12 @@ export class Limiters {
   }
 }
 
-function keyOf({ config, id }: MeshLimiter, { agent, method }: AttemptInfo): string {
+function keyOf({ config, id }: MeshLimiter, attempt: AttemptInfo): string {
   if (config.key === undefined) return '';
+  const { agent } = attempt;
   let key: unknown;
   try {
-    key = config.key({ agent, method });
+    key = config.key({ agent, method: config.method ?? calledMethod(attempt) });
   } catch (cause) {
     const text = `The function 'key' of the rate limiter '${id}' threw, so the message to agent ${agent} was not sent: ${String(cause)}`;
     throw new QuorateError('INVALID_ARGUMENT', text, { limit: id }, { cause });
