@@ -25,8 +25,9 @@ import { StoredLists } from './lists/stored-lists.ts';
 import { lostChange } from './lost-changes.ts';
 import { kindOfId } from './sleep/kinds.ts';
 import { missingIn, type OpenedState, openState, storedState } from './states/defaults.ts';
-import { FencedStore } from './states/fenced-store.ts';
+import { FencedStore, type Made } from './states/fenced-store.ts';
 import { encodeState, type StateStore } from './states/state-store.ts';
+import { decodeMetadata, type Metadata } from './states/terms.ts';
 import { readVersioned } from './states/versions.ts';
 
 export interface Draft {
@@ -61,6 +62,8 @@ export class Memory {
   /** How many reads of lists are under way. */
   reads = 0;
   readonly id: AgentId;
+  /** Called when a state with other metadata has been stored. */
+  onMetadata: (() => void) | undefined;
   readonly #config: KindConfig;
   readonly #store: StateStore;
   readonly #client: CommandClient;
@@ -72,6 +75,8 @@ export class Memory {
   #sealed: Uint8Array | undefined;
   /** The stored form of what a sleeping agent without durable methods has saved last, or has woken with. */
   #saved: Uint8Array | undefined;
+  /** The encoded metadata of the stored state. */
+  #metadata = '';
   #storedVersion = 1;
   #removed: OpenedState['removed'];
   #listParts: ListParts | undefined;
@@ -94,12 +99,18 @@ export class Memory {
     return this.#config.isStrict;
   }
 
+  /** What the kind's `metadata` makes of the stored state. */
+  get metadata(): Metadata {
+    return decodeMetadata(this.#metadata) as Metadata;
+  }
+
   /** Returns the `state` of the agent's context. Throws `WRONG_VERSION`, and what `migrate` throws. */
   open(stored: Value): Value {
     const { name, initialState, isDefined } = this.#config;
     const { state, removed } = openState(this.#config, stored);
     this.#removed = removed;
     this.#storedVersion = readVersioned(stored).version;
+    this.#readMetadata(state);
     if (initialState === undefined) return state;
     this.#state = this.#checked(state);
     if (removed === undefined) {
@@ -116,6 +127,16 @@ export class Memory {
     return this.#view as Value;
   }
 
+  /** The agent must wake even if `metadata` fails, because only a method can repair its state. */
+  #readMetadata(state: Value): void {
+    try {
+      if (this.record !== undefined) this.#metadata = this.#metadataOf(state);
+    } catch (error) {
+      if (!isQuorateError(error, 'INVALID_METADATA')) throw error;
+      this.#warn?.(error.message);
+    }
+  }
+
   readonly lists: AgentLists = { get: (name) => new ListHandle(this.#partsOfLists(), name) };
 
   async save(given: Value): Promise<void> {
@@ -129,12 +150,13 @@ export class Memory {
     if (this.#view !== undefined) this.#state = this.#checked(state);
     if (this.record === undefined) return this.#store.save(this.#stored(state));
     const bytes = this.#encode(state);
+    const metadata = this.#metadataOf(state);
     if (this.#view !== undefined) this.#saved = bytes;
-    if (this.#changes.size === 0) return void (await this.record.write(() => ({ state: bytes })));
+    if (this.#changes.size === 0) return void (await this.record.write(() => this.#writeOf(bytes, metadata)));
     const changes = copyOfChanges(this.#changes);
     this.#saving.add(changes);
     try {
-      await this.#write(bytes, changes);
+      await this.#write(bytes, metadata, changes);
     } finally {
       this.#saving.delete(changes);
     }
@@ -165,12 +187,13 @@ export class Memory {
   storeVersion(): Promise<void> | undefined {
     const { stateVersion } = this.#config;
     if (this.#storedVersion === stateVersion) return undefined;
-    return this.#store.save(this.#stored(this.#state)).then(() => {
+    const write = this.#writeOf(this.#encode(this.#state), this.#metadata);
+    return (this.record as FencedStore).write(() => write).then(() => {
       this.#storedVersion = stateVersion;
     });
   }
 
-  /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE` and `PAYLOAD_TOO_LARGE`. */
+  /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
   prepare(draft: Draft): Commit | undefined {
     draft.hasReturned = true;
     draft.copies?.forEach(freezeOne);
@@ -180,6 +203,7 @@ export class Memory {
     const changes = copyOfChanges(draft.lists);
     const lists = this.#listParts?.stored.editsFor(changes) ?? [];
     if (isSame && lists.length === 0) return undefined;
+    const metadata = isSame ? this.#metadata : this.#metadataOf(draft.state);
     const onStored = (): void => {
       draft.isOver = true;
       this.#sealed = state;
@@ -187,11 +211,26 @@ export class Memory {
       this.#listParts?.stored.onStored(changes, lists);
       if (!isSame) this.#state = freezeAll(readVersioned(decodeStored(state)).state as object, this.isStrict);
     };
-    return (ends) => (this.record as FencedStore).write(() => ({ state, lists, ends, onStored }));
+    return (ends) => (this.record as FencedStore).write(() => ({ ...this.#writeOf(state, metadata, onStored), lists, ends }));
+  }
+
+  #writeOf(state: Uint8Array, metadata: string, onStored?: () => void) {
+    const made: Made = [this.#config.metadataRule.edition, metadata];
+    const noteStored = (): void => {
+      onStored?.();
+      if (metadata === this.#metadata) return;
+      this.#metadata = metadata;
+      this.onMetadata?.();
+    };
+    return { state, metadata: made, onStored: noteStored };
+  }
+
+  #metadataOf(state: unknown): string {
+    return this.#config.metadataRule.of(state, `agent '${this.id}'`);
   }
 
   /** The edits are made when their turn comes, so that they leave out what earlier saves have stored. */
-  #write(state: Uint8Array, changes: ListChanges): Promise<Answer> {
+  #write(state: Uint8Array, metadata: string, changes: ListChanges): Promise<Answer> {
     const { stored } = this.#partsOfLists();
     return (this.record as FencedStore).write(() => {
       const lists = stored.editsFor(changes);
@@ -200,7 +239,7 @@ export class Memory {
         this.#saving.delete(changes);
         for (const later of [...this.#saving, this.#changes]) forgetStored(later, changes);
       };
-      return { state, lists, onStored };
+      return { ...this.#writeOf(state, metadata, onStored), lists };
     });
   }
 

@@ -15,6 +15,7 @@ import { orphanTopic } from '../../work/holds.ts';
 import {
   type CommandOf,
   clearedSchema,
+  type Listing,
   listsSchema,
   maxRecordInputBytes,
   type OrderedSave,
@@ -25,7 +26,7 @@ import {
   sizeOf,
   takenSchema,
 } from './commands.ts';
-import { FencedStore, RecordHolder } from './fenced-store.ts';
+import { FencedStore, listingOf, RecordHolder } from './fenced-store.ts';
 import type {
   Orphan,
   RecordContent,
@@ -35,10 +36,10 @@ import type {
   TakeOptions,
   TakeResult,
 } from './records.ts';
-import { inRank } from './version-vector.ts';
+import { inRank, versionOf } from './version-vector.ts';
 import { readVersioned } from './versions.ts';
 
-type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'>;
+type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & { readonly listing?: Listing };
 
 /** What a take has found, before any state is loaded. */
 export type HoldResult =
@@ -63,14 +64,15 @@ export class AgentRecords implements Records {
   }
 
   async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<TakeResult> {
-    const { onlyIfExists, onlyIfOrphan, maxCrashes, signal, timeoutMs } = options;
+    const { onlyIfExists, onlyIfOrphan, maxCrashes, metadata, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
-    const promised = maxCrashes === undefined ? wanted : { ...wanted, maxLosses: maxCrashes };
-    const result = await this.hold(promised, wait).catch(async (error: unknown) => {
-      // Validators of 0.2.0 refuse the field.
-      if (promised !== wanted && isQuorateError(error, 'WRONG_VERSION')) return this.hold(wanted, wait);
+    const listing = metadata && listingOf(this.#store, metadata);
+    const newer = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
+    const result = await this.hold({ ...wanted, ...newer }, wait).catch(async (error: unknown) => {
+      // Validators of 0.2.0 refuse those fields.
+      if (Object.keys(newer).length > 0 && isQuorateError(error, 'WRONG_VERSION')) return this.hold(wanted, wait);
       if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
       // At the quota, agents that exist still wake.
       const existing = await this.hold({ ...wanted, mode: 'existing' }, wait);
@@ -160,7 +162,7 @@ export class AgentRecords implements Records {
     const answer = await this.#store.client.query({ kind: 'states.get', id }, { signal });
     const saves = parseReply(savesSchema, unwrap(answer)).filter((save) => save.kind === kind);
     return {
-      version: saves.map(({ savedAt }) => savedAt).join(),
+      version: versionOf(saves),
       load: () => this.#stateOf(kind, saves, { merge, signal }),
     };
   }

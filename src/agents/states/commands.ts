@@ -2,8 +2,9 @@
 
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
-import { bytesOf, knownNode, maxNameLength, name, storedValue, whole } from '../../protocols/store/declare.ts';
+import { bytes, bytesOf, knownNode, maxNameLength, maxValueBytes, name, storedValue, whole } from '../../protocols/store/declare.ts';
 import { filterBytes } from './id-filter.ts';
+import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
 
 /** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
@@ -22,6 +23,16 @@ export const maxListName = 64;
 
 /** Tells the id of each agent `KIND/KEY` that has saved, or was deleted. */
 export const savedTopic = (kind: string): string => `states/saved/${kind}`;
+
+/** Has an event when an agent of the kind needs a new listing. */
+export const staleTopic = (kind: string): string => `states/stale/${kind}`;
+
+/** The most agents in one `states.relist`. Their metadata fits into a command, and their postings into its work. */
+export const maxRelisted = 8;
+/** The most spans, ids and candidates of one `states.find`. */
+export const maxSpans = 64;
+export const maxFoundIds = 32;
+export const maxCandidates = 500;
 
 const save = v.strictObject({
   kind: name,
@@ -42,6 +53,26 @@ const list = v.pipe(name, v.maxLength(maxListName));
 const listEdit = v.strictTuple([list, whole(), whole(0, 2 ** 32), storedValue]);
 export type ListEdit = v.InferOutput<typeof listEdit>;
 
+const metadata = v.pipe(
+  v.string(),
+  v.maxLength(4 * Math.ceil(maxMetadataBytes / 3)),
+  v.base64(),
+  v.check((text) => {
+    const decoded = decodeMetadata(text);
+    return decoded !== undefined && termsOf(defaultZone, decoded).size <= maxTerms;
+  }),
+);
+/** [zone, the edition of the code that has made the metadata, metadata]. See `listing-rows.ts`. */
+const listing = v.strictTuple([name, whole(), metadata]);
+export type Listing = Readonly<v.InferOutput<typeof listing>>;
+/** The sweep moves from one cursor to the next. Without `to`, it ends. */
+const step = v.strictObject({ from: prefix, to: v.optional(name) });
+const term = v.pipe(v.string(), v.maxLength(maxTermLength));
+const clauses = v.pipe(
+  v.array(v.array(v.strictTuple([term, term]))),
+  v.check((all) => all.length <= maxSpans && all.flat().length <= maxSpans),
+);
+
 export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
   /** Renews the lease. Like `take` and `release`, it opens the incarnation if necessary. */
@@ -60,6 +91,8 @@ export const commands = v.variant('kind', [
     /** The limit of the agent's crashes. With it, the holder promises to say when the trial of a suspect begins. */
     maxLosses: v.optional(whole()),
     input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
+    /** Stored only if this creates the record. */
+    listing: v.optional(listing),
   }),
   v.strictObject({
     kind: v.literal('states.write'),
@@ -71,6 +104,7 @@ export const commands = v.variant('kind', [
     ),
     need,
     lists: v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists))),
+    listing: v.optional(listing),
     /** The end of the durable call that has made these changes. The write answers with this command's answer. */
     ends: v.optional(v.looseObject({ kind: v.literal('journal.append') })),
   }),
@@ -89,6 +123,21 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.keep'), id: name, of: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
+  /** Stores what the agents of a kind share. Another edition starts a sweep. */
+  v.strictObject({
+    kind: v.literal('states.describe'),
+    of: name,
+    edition: whole(),
+    description: v.optional(bytes(maxValueBytes)),
+  }),
+  /** Each agent is [id, the `versionOf` its saves, the metadata of that state]. Without metadata, it keeps its own. */
+  v.strictObject({
+    kind: v.literal('states.relist'),
+    of: name,
+    edition: whole(),
+    agents: v.pipe(v.array(v.strictTuple([name, prefix, v.optional(metadata)])), v.maxLength(maxRelisted)),
+    step: v.optional(step),
+  }),
 ]);
 
 export const queries = v.variant('kind', [
@@ -105,6 +154,17 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.items'), id: name, token: whole(), list, start: whole(), end: whole() }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('states.kinds'), after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('states.backlog'), of: name }),
+  /** Finds the agents of a kind that have a term in a span of each clause, and one of the `ids`. */
+  v.strictObject({
+    kind: v.literal('states.find'),
+    of: name,
+    clauses,
+    ids: v.optional(v.pipe(v.array(name), v.maxLength(maxFoundIds))),
+    after: v.optional(name),
+    limit: whole(1, maxCandidates),
+  }),
 ]);
 
 export type Command = v.InferOutput<typeof commands>;
@@ -146,4 +206,17 @@ export const takenSchema = v.object({
 export const recordSchema = v.tuple([v.string(), v.string(), whole(), whole(), v.optional(knownNode)]);
 export const recordsSchema = v.object({ records: v.array(recordSchema), next });
 export const orphansSchema = v.object({ orphans: v.array(v.tuple([v.string(), whole()])), next });
+/** Each kind is [name, whether a sweep is under way, description]. */
+export const kindsSchema = v.object({ kinds: v.array(v.tuple([v.string(), v.boolean(), v.optional(bytes())])), next });
+/** Each agent is [id, zone, metadata, holder]. */
+export const candidatesSchema = v.object({
+  agents: v.array(v.tuple([v.string(), v.string(), v.string(), v.optional(knownNode)])),
+  next,
+});
+export const backlogSchema = v.object({
+  description: v.optional(bytes()),
+  edition: whole(),
+  ids: v.array(v.string()),
+  step: v.optional(step),
+});
 export const clearedSchema = v.object({ deleted: whole(), next });

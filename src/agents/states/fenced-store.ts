@@ -18,8 +18,9 @@ import {
   unwrap,
 } from '../../protocols/store/store.ts';
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../work/holds.ts';
-import { attendedSchema, type ListEdit, withdrawnSchema } from './commands.ts';
+import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
+import { defaultZone } from './terms.ts';
 import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
 
 const whyLost: Partial<Record<LossReason, string>> = {
@@ -30,10 +31,19 @@ const whyLost: Partial<Record<LossReason, string>> = {
 const leaseEnded =
   "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
 
+/** Encoded metadata, and the edition of the code that has made it. */
+export type Made = readonly [edition: number, metadata: string];
+
+/** Returns undefined if there is nothing to list, so that the command is one that every format knows. */
+export const listingOf = ({ zone }: Pick<Store, 'zone'>, [edition, metadata]: Made): Listing | undefined =>
+  zone === defaultZone && edition === 0 ? undefined : [zone, edition, metadata];
+
 /** What one command stores. */
 interface Write {
   readonly state: Uint8Array;
   readonly lists?: readonly ListEdit[];
+  /** That of `state`, for an agent that can sleep. */
+  readonly metadata?: Made;
   /** The `journal.append` that ends a durable call. If the run cannot end, the answer is `CONFLICT`. */
   readonly ends?: Sent;
   /** Called before `saving` resolves. */
@@ -67,6 +77,8 @@ export class FencedStore implements StateStore {
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
   #bytes = 0;
+  /** False once validators of 0.2.0 have refused a listing. A host lists the agent when they are upgraded. */
+  #mayList = true;
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
@@ -158,8 +170,8 @@ export class FencedStore implements StateStore {
     if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
   }
 
-  async #write({ state, lists = [], ends, onStored }: Write): Promise<Answer> {
-    const { client, clock } = this.#store;
+  async #write({ state, lists = [], metadata, ends, onStored }: Write): Promise<Answer> {
+    const { clock } = this.#store;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
     // A save that fails may still be stored, so the next one must be later.
@@ -168,12 +180,11 @@ export class FencedStore implements StateStore {
     const need = grows && ends === undefined ? 'new' : 'open';
     const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }) };
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
-    const answer = await client
-      .repeat(command, { ...resentUntil(signal), need, hasManyValues: true })
-      .catch((error: unknown) => {
-        if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
-        throw signal.aborted ? signal.reason : error;
-      });
+    const listing = this.#mayList ? metadata && listingOf(this.#store, metadata) : undefined;
+    const answer = await this.#send(command, listing, need).catch((error: unknown) => {
+      if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
+      throw signal.aborted ? signal.reason : error;
+    });
     if (!answer.ok && answer.code === 'STALE_TOKEN') {
       if (answer.data['isDeleted'] === true) this.lose('withdrawn');
       else this.#holder.end('expired');
@@ -184,6 +195,17 @@ export class FencedStore implements StateStore {
     this.#bytes = state.length;
     onStored?.();
     return answer;
+  }
+
+  #send(command: Sent, listing: Listing | undefined, need: 'new' | 'open'): Promise<Answer> {
+    const { client } = this.#store;
+    const options = { ...resentUntil(this.signal), need, hasManyValues: true };
+    if (listing === undefined) return client.repeat(command, options);
+    return client.repeat({ ...command, listing }, options).catch((error: unknown) => {
+      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
+      this.#mayList = false;
+      return client.repeat(command, options);
+    });
   }
 
   async #release(isUnfinished: boolean): Promise<void> {

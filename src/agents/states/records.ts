@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { AgentDetails } from '../agents.ts';
-import type { FencedStore } from './fenced-store.ts';
+import type { FencedStore, Made } from './fenced-store.ts';
 
 export interface TakeOptions extends OrderingOptions {
   /** Kept if this creates the record. Default: none. */
@@ -20,6 +20,8 @@ export interface TakeOptions extends OrderingOptions {
   readonly merge?: ((winner: Value, loser: Value) => Value) | undefined;
   /** With this limit, a crash counts against a suspect only after `noteTrial`, if the group has that feature. */
   readonly maxCrashes?: number | undefined;
+  /** The metadata by which the agent is found, if this creates the record. Default: none. */
+  readonly metadata?: Made | undefined;
 }
 
 export type TakeResult =

@@ -49,6 +49,8 @@ import {
 import { type Command, type CommandOf, commands, type OrderedSave, type Query, queries, sizeOf } from './commands.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
+import { list } from './listing-rows.ts';
+import { backlogOf, describeKind, relist } from './relisting.ts';
 import {
   addToFilter,
   countOf,
@@ -65,6 +67,7 @@ import {
   type StoredSave,
   savesOf,
 } from './saves.ts';
+import { pageOfCandidates, pageOfKinds } from './search-rows.ts';
 import { fencedAfter, fencedAt, hasSeen, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
 
 /** The most conflicting saves of one agent. They fit into one answer. */
@@ -88,7 +91,7 @@ export class StatesReducer implements RowReducer<Command, Query> {
 
   quotaClassOf(command: Command): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
-    if (command.kind === 'states.keep') return 'open';
+    if (['states.keep', 'states.describe', 'states.relist'].includes(command.kind)) return 'open';
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
 
@@ -106,6 +109,10 @@ export class StatesReducer implements RowReducer<Command, Query> {
         return done(erase(command.id, savesOf(context.rows, command.id), context));
       case 'states.clear':
         return clear(command, context);
+      case 'states.describe':
+        return describeKind(command, context);
+      case 'states.relist':
+        return relist(command, context);
       case 'states.close': {
         const session = incarnationOf(context.rows, context.client);
         if (session && compareIncarnations(session.turn, command.turn) === 0) endIncarnation(session, true, context);
@@ -139,6 +146,12 @@ export class StatesReducer implements RowReducer<Command, Query> {
         return done(countOf(rows, query.of));
       case 'states.orphans':
         return done(pageOfOrphans(rows, query.of, query.after));
+      case 'states.kinds':
+        return done(pageOfKinds(rows, query.after));
+      case 'states.find':
+        return done(pageOfCandidates(rows, query));
+      case 'states.backlog':
+        return done(backlogOf(rows, query.of));
       default:
         return page(query, rows);
     }
@@ -175,6 +188,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
     return done();
   }
   putSave(id, save, { before, stay }, context);
+  list(save.kind, id, undefined, context);
   addToFilter([id, kindMark(save.kind)], { node: context.client, name: save.kind }, context);
   return done();
 }
@@ -186,7 +200,7 @@ function replaces(a: OrderedSave, b: OrderedSave, { features }: RowCommandContex
 }
 
 /** Stores a fenced save. */
-function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: RowCommandContext): Answer {
+function write({ id, token, save, lists, listing, ends }: CommandOf<'write'>, context: RowCommandContext): Answer {
   const { rows, client } = context;
   const hold = validHoldOf(rows, id);
   if (hold?.token !== token || hold.node !== client) {
@@ -199,6 +213,7 @@ function write({ id, token, save, lists, ends }: CommandOf<'write'>, context: Ro
   if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
   if (lists && !editLists(id, lists, { node: client, name: kind }, context)) return refused('INVALID_ARGUMENT', { id });
   putSave(id, { ...save, kind }, { before }, context);
+  list(kind, id, listing, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
     const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
@@ -283,7 +298,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
 function admit(
-  { id, of: kind, mode, input }: Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input'>,
+  { id, of: kind, mode, input, listing }: Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'listing'>,
   before: readonly StoredSave[],
   isOrphan: boolean,
   context: RowCommandContext,
@@ -299,6 +314,7 @@ function admit(
   const [deletion] = inRank(before.filter((save) => save.kind === kind));
   const stay = before.filter((save) => save !== deletion && save.kind === kind);
   putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
+  list(kind, id, listing, context);
   if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
   return undefined;
 }

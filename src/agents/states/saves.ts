@@ -8,6 +8,7 @@ import { type Payer, type RangeOptions, type RowReader, table } from '../../prot
 import { forgetOrphan } from '../../work/holds.ts';
 import { type OrderedSave, savedTopic } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
+import { unlist } from './listing-rows.ts';
 import { fencedAfter, fencedBranch, type VersionVector } from './version-vector.ts';
 
 /** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
@@ -63,6 +64,13 @@ export const published = (kept: readonly StoredSave[]) =>
 
 export const countOf = (rows: RowReader, kind: string): number => rows.get(counts, [kind]) ?? 0;
 
+/** Yields the names of the kinds that have agents. */
+export const kindsFrom = (rows: RowReader, after: string | undefined): Iterable<string> =>
+  rows.range(counts, [], { after: after === undefined ? undefined : [after] }).map(([[kind]]) => kind);
+
+/** Returns the first id from this one on that has a save or a deletion. */
+export const firstIdFrom = (rows: RowReader, id: string): string | undefined => rows.first(saves, [], { from: [id] })?.[0][0];
+
 export const hasSaves = (rows: RowReader): boolean => rows.first(saves, []) !== undefined;
 
 /** Returns the saves of at most `most` ids with a prefix, and the last of those ids if more follow. */
@@ -102,12 +110,14 @@ export function putSave(
   for (const kind of were.difference(are)) {
     rows.delete(inputs, [id]);
     forgetOrphan(kind, id, context);
+    unlist(kind, id, context);
   }
 }
 
 export function removeOnlySave(id: string, save: StoredSave, context: RowCommandContext): void {
   context.rows.delete(saves, keyOf(id, save));
   addToCount(save.kind, -1, context);
+  unlist(save.kind, id, context);
 }
 
 function addToCount(kind: string, by: number, { rows, client: node }: RowCommandContext): void {

@@ -147,6 +147,9 @@ export function fencedAfter(parents: readonly SaveName[], now: number): SaveName
 export const inRank = <S extends SaveName>(saves: readonly S[]): S[] =>
   saves.toSorted((a, b) => (ranked(a, b)[0] === a ? -1 : 1));
 
+/** Returns a text that changes with each save of an agent. */
+export const versionOf = (saves: readonly SaveName[]): string => saves.map(({ savedAt }) => savedAt).join();
+
 /** Returns whether a run with a lower claim than this one saved the state. */
 export const isSavedAbove = ({ lineage, savedAt }: Saved, claim: number): boolean =>
   lineage?.claimedAt === savedAt && lineage.claim < claim;

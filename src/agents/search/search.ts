@@ -1,0 +1,40 @@
+/** The public types of `agents.find`. */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+
+/** An agent that matches the criteria of a search. */
+export interface FoundAgent {
+  readonly id: AgentId;
+  readonly kind: string | undefined;
+  /** The node on which it is awake. Undefined while it sleeps. */
+  readonly node: NodeId | undefined;
+  /** For a sleeping agent, the zone in which it saved last. */
+  readonly zone: string;
+  readonly capabilities: readonly string[];
+  readonly version: string | undefined;
+  /** The `custom` of its kind, with what `metadata` has made of its state. */
+  readonly custom: Readonly<Record<string, Value>>;
+}
+
+export interface FindOptions {
+  /** The most agents in the page, up to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+  /** Continues behind this id, such as the `next` of the page before. */
+  readonly after?: AgentId | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** How long each read from the validators may take, in milliseconds. Default: that of `coordination`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface FoundAgents {
+  /** Ordered by id. */
+  readonly agents: readonly FoundAgent[];
+  /** Set if more agents may match: pass it as `after`. Even a page that is not full may have it. */
+  readonly next: AgentId | undefined;
+  /**
+   * The kinds whose `metadata` has changed in a deploy, and whose host is still indexing their stored states. Until it
+   * has finished, some of their agents match by their earlier metadata. Empty if the criteria do not read `custom`.
+   */
+  readonly indexing: readonly string[];
+}
