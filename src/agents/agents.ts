@@ -6,6 +6,7 @@
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Thrown } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
@@ -14,6 +15,7 @@ import type { AgentAlarms } from './alarms/alarms.ts';
 import type { DurableRef } from './durable/durable.ts';
 import type { AgentLists } from './lists/lists.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
+import type { FindOptions, FoundAgents } from './search/search.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */
@@ -111,7 +113,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *
    * @remarks
    * - It cannot be combined with `count`, `perZone`, `onEveryNode` or `restart`.
-   * - The registry lists only agents that are awake, so a call by criteria wakes none.
+   * - The registry lists only agents that are awake, and `agents.find` lists all. A call by criteria wakes an agent
+   *   only if no awake one matches.
    * - An agent sleeps early if its node drains or stops, or its kind is disposed of. The longest idle also make room
    *   from 90 % of `registry.maxAgentsPerNode` on, or when `requires` cannot be met.
    * - As it falls asleep, its `signal` aborts and its `[Symbol.asyncDispose]` runs, which may still save. An agent that
@@ -143,6 +146,18 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * agents. A client needs `read` on the agent, and sees nothing else of its state.
    */
   publish?(state: NoInfer<State>): View;
+  /**
+   * Returns the fields by which the agent is found, awake or asleep. They join the kind's `custom`, and are indexed by
+   * the commit that stores the state. Any host may call it, so use only the state. Needs `idleMs`.
+   *
+   * @remarks
+   * - If it throws, or returns more than 64 values or 4 KiB, the save or action fails with `INVALID_METADATA`. An agent
+   *   whose stored state has that effect still wakes, without these fields.
+   * - When its source text or `stateVersion` changes, in a deploy or a rollback, the newest host indexes all stored
+   *   states in the background, and wakes no agent. A change in a function that it calls is not noticed.
+   * - Each change of the result is also sent to every registry, so leave out what changes with every call.
+   */
+  metadata?(state: NoInfer<State>): Readonly<Record<string, unknown>>;
   /**
    * Raise it when a field of the state changes its name or its meaning. Once an agent has saved or accepted a durable call under this
    * version, hosts with a lower one do not run it. An agent with `idleMs` then wakes on a newer host, and any other
@@ -466,6 +481,21 @@ export interface Agents {
    * for await (const { key, state } of mesh.agents.all('chat', { prefix: 'acme:' })) console.log(key, state);
    */
   all(kind: string, options?: KeyRange & { readonly after?: string }): AsyncIterable<KeyedAgent>;
+  /**
+   * Returns a page of the agents that match, by the criteria of `registry.query`: those in the registry, and those that
+   * sleep. It wakes none. Throws `INVALID_CRITERIA`, `NO_QUORUM`, and `WRONG_VERSION` while a validator runs 0.2.0.
+   *
+   * @remarks
+   * - A sleeping agent has the fields of its kind, as the newest host has defined them, and its `metadata`. It is
+   *   `healthy`, in the zone where it saved last, and has no `node`, `claimedAt`, `methods` or `inputSchema`.
+   * - The cost follows the matches for the fields of a kind, for ids, and for `eq`, `in` and `contains` on plain values
+   *   and lists. A range counts among those while at most 1,000 agents lie in it. Other conditions, such as `neq`, only
+   *   filter what the rest selects. So a page may end early, after some 20,000 agents: go on until `next` is undefined.
+   *
+   * @example
+   * const { agents, next } = await mesh.agents.find({ capabilities: 'review', custom: { language: 'ts' } });
+   */
+  find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents>;
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */

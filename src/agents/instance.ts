@@ -4,7 +4,7 @@
  * starts and stops. The instance never stops by itself: it tells its owner what has happened.
  */
 
-import { isOneOf, whenSettled } from '../base/catching.ts';
+import { isOneOf, reportUnless, whenSettled } from '../base/catching.ts';
 import type { OnThrown } from '../base/reporting/log.ts';
 import type { Warn } from '../base/reporting/warn-once.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
@@ -13,6 +13,7 @@ import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted, within } from '../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import type { AgentMetadata } from '../crdt/registry/record.ts';
 import { ifHandlerThrows } from '../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
@@ -172,12 +173,29 @@ export class AgentInstance {
       this.#owner.onLost(event);
     });
     if (this.#isStopping) void this.#holdMessages();
+    // A save of the factory may have been stored while the registration was checked.
+    this.#updateRecord();
+  }
+
+  /** The field of the record that follows the agent's state, if its kind has `metadata`. */
+  #custom(): Pick<AgentMetadata, 'custom'> | undefined {
+    const { metadata, metadataRule } = this.kind.config;
+    if (metadataRule.edition === 0) return undefined;
+    return { custom: { ...(metadata as AgentMetadata).custom, ...this.#memory?.metadata } };
+  }
+
+  #updateRecord(): void {
+    const changes = this.isRegistered ? this.#custom() : undefined;
+    if (changes === undefined) return;
+    const report = reportUnless(this.#parts.onError, `the metadata of agent ${this.id}`, 'NOT_REGISTERED', 'STOPPED');
+    this.#registration?.update(changes).catch(report);
   }
 
   async #register(): Promise<Registration> {
     const { clock, registry } = this.#parts;
     const { claim, needsGrant, mayWait } = this.#owner;
-    const { metadata, startTimeoutMs } = this.kind.config;
+    const { startTimeoutMs } = this.kind.config;
+    const metadata = (): object => ({ ...this.kind.config.metadata, ...this.#custom() });
     const { signal } = this.#abort;
     let made: Promise<AgentHandler> | undefined;
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
@@ -216,6 +234,7 @@ export class AgentInstance {
       else this.#handler = handler;
       if (!this.#isStopping) this.#runner = this.#parts.durable.attach(config, handler, memory);
       memory.onMade();
+      memory.onMetadata = () => this.#updateRecord();
       this.#memory = memory;
       return handler;
     };
@@ -255,7 +274,7 @@ export class AgentInstance {
       await memory.save(state);
       this.#isLastSaveRefused = false;
     } catch (error) {
-      if (isOneOf(error, 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED')) {
+      if (isOneOf(error, 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'LIMIT_EXCEEDED', 'INVALID_METADATA')) {
         this.#isLastSaveRefused = true;
         ifHandlerThrows(this.id, () => {
           if (this.#isLastSaveRefused && !this.#isStopping) this.#owner.onStale();

@@ -18,6 +18,7 @@ import { metadataProblems } from '../protocols/registry/metadata.ts';
 import type { AgentKindOptions } from './agents.ts';
 import type { PlainContext } from './context.ts';
 import type { PlacementRules } from './placement/placement.ts';
+import { MetadataRule } from './search/metadata.ts';
 import { mergeOfStored } from './states/versions.ts';
 
 const hour = 3_600_000;
@@ -50,6 +51,7 @@ const own = {
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
+  metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
   concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   requires: placementRules.entries.requires,
@@ -84,7 +86,7 @@ export interface HostedKind {
   readonly factory: (context: PlainContext) => AgentHandler | Promise<AgentHandler>;
 }
 
-/** Throws `INVALID_ARGUMENT` with `data.fields`. */
+/** Throws `INVALID_ARGUMENT` with `data.fields`, and `INVALID_METADATA`. */
 export function kindConfig(name: string, options: object, newMark: () => number) {
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
@@ -108,6 +110,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     sleep: sleeps
       ? {
           sleeps,
+          indexes: true,
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
           ...definition,
@@ -117,6 +120,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     publishes: config.publish && newMark(),
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(config), kind: name },
+    metadataRule: new MetadataRule(name, config.metadata, copyPayload(config.initialState), config.stateVersion),
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
   };
 }
@@ -135,8 +139,10 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  if (given['publish'] !== undefined && given['idleMs'] === undefined)
-    problems['publish'] = 'needs idleMs, so that the validators keep the state';
+  for (const option of ['publish', 'metadata']) {
+    if (given[option] !== undefined && given['idleMs'] === undefined)
+      problems[option] = 'needs idleMs, so that the validators keep the state';
+  }
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
 }
 

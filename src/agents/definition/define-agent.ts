@@ -23,7 +23,7 @@ const schema = v.strictObject({
   actions: methods,
   queries: methods,
   clients: v.optional(v.array(v.string(), 'must be a list of the names of methods'), []),
-  ...{ methods: ofKind, description: ofKind, publish: ofKind, stateVersion: ofKind, migrate: ofKind },
+  ...{ methods: ofKind, description: ofKind, publish: ofKind, metadata: ofKind, stateVersion: ofKind, migrate: ofKind },
   ...hostOptions,
 });
 

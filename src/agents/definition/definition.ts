@@ -126,6 +126,11 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
       readonly input?: StandardSchemaV1<unknown, MessageIn<Actions, Name> & MessageIn<Queries, Name>>;
     };
   }>;
+  /**
+   * Returns the fields by which `agents.find` and calls by criteria find the agent, also while it sleeps. Criteria name
+   * them as `custom`. See {@link AgentKindOptions.metadata}.
+   */
+  readonly metadata?: (state: NoInfer<State>) => Readonly<Record<string, unknown>>;
   /** Returns what watchers may see of the state. Any host may call it without waking the agent. */
   readonly publish?: (state: NoInfer<State>) => View;
   /**

@@ -255,7 +255,8 @@ export class Host {
     const { records } = this.#parts;
     try {
       const maxCrashes = isOrphan ? (config.maxFailures ?? defaultMaxCrashes) : undefined;
-      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes };
+      const metadata = [config.metadataRule.edition, config.metadataRule.initial] as const;
+      const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes, metadata };
       const taking = await records.take(id, config.name, options);
       if (taking.outcome === 'taken') return taking.record;
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };

@@ -41,6 +41,8 @@ export interface SleepParts
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
     Pick<WakePlacerParts, 'membership'> {
+  /** Starts to keep the index of a kind that this node hosts. */
+  readonly index: (config: KindConfig) => { stop(): void };
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
@@ -66,6 +68,7 @@ export class Sleep {
   readonly #hosted = new Map<string, SleepingKind>();
   /** The hosted kinds that are not leaving this node. */
   readonly #orphans = new Map<string, Orphans>();
+  readonly #indexers = new Map<string, ReturnType<SleepParts['index']>>();
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
@@ -177,6 +180,7 @@ export class Sleep {
     if (!this.#isDraining) {
       const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
       this.#orphans.set(name, new Orphans(parts, name));
+      this.#indexers.set(name, this.#parts.index(kind.config));
     }
     this.#stopChecking ??= every(this.#parts.clock, checkMs, () => this.#check());
   }
@@ -213,6 +217,8 @@ export class Sleep {
     const { clock, messaging, hosts, registry, status } = this.#parts;
     this.#orphans.get(kind)?.stop();
     this.#orphans.delete(kind);
+    this.#indexers.get(kind)?.stop();
+    this.#indexers.delete(kind);
     const hasOther = (): boolean => hosts.staying(kind).some((node) => node !== this.#self);
     if (!mustEnd && !hasOther()) return;
     const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;

@@ -23,6 +23,10 @@ export interface KindHost {
   readonly capabilities: readonly string[];
   /** It has defined the kind with `idleMs`. */
   readonly sleeps?: boolean;
+  /** It can keep the index of the kind's sleeping agents. A host of 0.2.0 cannot. */
+  readonly indexes?: boolean;
+  /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
+  readonly offeredAt?: number;
   /** The default timeout of a call, if the kind sleeps and has one. */
   readonly timeoutMs?: number;
   /** The mark of its definition, if that has `publish`. */
@@ -145,6 +149,8 @@ const kindSchema = v.object({
   rules: placementRules,
   capabilities: v.optional(v.array(v.string()), []),
   sleeps: v.optional(v.boolean()),
+  indexes: v.optional(v.boolean()),
+  offeredAt: v.optional(v.number()),
   publishes: v.optional(v.number()),
   clients: v.optional(v.array(v.string())),
   isStrict: v.optional(v.boolean()),

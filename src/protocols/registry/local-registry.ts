@@ -59,7 +59,8 @@ export interface RegistryDependencies<Custom = Record<string, Value>> {
 }
 
 export interface Hosting extends Pick<IdClaim, 'mayWait'> {
-  readonly metadata: object;
+  /** Called once `make` has resolved. */
+  readonly metadata: () => object;
   readonly at: number;
   readonly isStrong: boolean;
   readonly signal: AbortSignal;
@@ -225,7 +226,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     const { at, isStrong, signal, metadata, make, mayWait } = hosting;
     const apply = async (strong?: StrongClaim): Promise<Applied<Custom>> => {
       const handler = await make(strong?.token);
-      return (await this.#writes.register(id, handler, metadata, () => ({ at, strong, mayWait })))();
+      return (await this.#writes.register(id, handler, metadata(), () => ({ at, strong, mayWait })))();
     };
     if (isStrong) return this.#underGrant(id, { signal }, apply);
     const applied = await apply();
